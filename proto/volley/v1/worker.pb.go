@@ -211,6 +211,9 @@ type ConnectRequest struct {
 	// The disk shortage that keeps tasks from starting. Not journaled; sent after
 	// a Hello and when it changes. Without a path: there is enough space again.
 	Disk *DiskShortage `protobuf:"bytes,18,opt,name=disk,proto3" json:"disk,omitempty"`
+	// Replaces what the coordinator knows of the disk that tasks work on. Not
+	// journaled; sent after a Hello and when it has changed notably.
+	DiskRoom *DiskRoom `protobuf:"bytes,8830,opt,name=disk_room,json=diskRoom,proto3" json:"disk_room,omitempty"`
 	// Jobs that have left output or working directories on this node. Not
 	// journaled; sent after every Hello and every hour. The response is
 	// ConnectResponse.unneeded_jobs.
@@ -395,6 +398,13 @@ func (x *ConnectRequest) GetDisk() *DiskShortage {
 	return nil
 }
 
+func (x *ConnectRequest) GetDiskRoom() *DiskRoom {
+	if x != nil {
+		return x.DiskRoom
+	}
+	return nil
+}
+
 func (x *ConnectRequest) GetLeftJobs() *JobList {
 	if x != nil {
 		return x.LeftJobs
@@ -451,6 +461,149 @@ func (x *ConnectRequest) GetForeignUses() []*ForeignUse {
 	return nil
 }
 
+// DiskRoom says how much tasks can still write on a node, and who has used the rest.
+type DiskRoom struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What may be written before the worker stops starting tasks.
+	Bytes  int64 `protobuf:"varint,1,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Inodes int64 `protobuf:"varint,2,opt,name=inodes,proto3" json:"inodes,omitempty"`
+	// Empty unless the disk is full.
+	Fillers       []*DiskFiller `protobuf:"bytes,3,rep,name=fillers,proto3" json:"fillers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiskRoom) Reset() {
+	*x = DiskRoom{}
+	mi := &file_volley_v1_worker_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiskRoom) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiskRoom) ProtoMessage() {}
+
+func (x *DiskRoom) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_worker_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiskRoom.ProtoReflect.Descriptor instead.
+func (*DiskRoom) Descriptor() ([]byte, []int) {
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *DiskRoom) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *DiskRoom) GetInodes() int64 {
+	if x != nil {
+		return x.Inodes
+	}
+	return 0
+}
+
+func (x *DiskRoom) GetFillers() []*DiskFiller {
+	if x != nil {
+		return x.Fillers
+	}
+	return nil
+}
+
+// DiskFiller is a job whose files have filled a node's disk.
+type DiskFiller struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Job   uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	// What its files take there. Only the one that the disk lacks is set.
+	Bytes  int64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Inodes int64 `protobuf:"varint,3,opt,name=inodes,proto3" json:"inodes,omitempty"`
+	// How many of its tasks have started there.
+	Tasks uint64 `protobuf:"varint,4,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	// For how long the disk had been full when this was sent.
+	FullForMs     int64 `protobuf:"varint,5,opt,name=full_for_ms,json=fullForMs,proto3" json:"full_for_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiskFiller) Reset() {
+	*x = DiskFiller{}
+	mi := &file_volley_v1_worker_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiskFiller) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiskFiller) ProtoMessage() {}
+
+func (x *DiskFiller) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_worker_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiskFiller.ProtoReflect.Descriptor instead.
+func (*DiskFiller) Descriptor() ([]byte, []int) {
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *DiskFiller) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *DiskFiller) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *DiskFiller) GetInodes() int64 {
+	if x != nil {
+		return x.Inodes
+	}
+	return 0
+}
+
+func (x *DiskFiller) GetTasks() uint64 {
+	if x != nil {
+		return x.Tasks
+	}
+	return 0
+}
+
+func (x *DiskFiller) GetFullForMs() int64 {
+	if x != nil {
+		return x.FullForMs
+	}
+	return 0
+}
+
 type JobList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []uint64               `protobuf:"varint,1,rep,packed,name=jobs,proto3" json:"jobs,omitempty"`
@@ -460,7 +613,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_volley_v1_worker_proto_msgTypes[1]
+	mi := &file_volley_v1_worker_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -472,7 +625,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[1]
+	mi := &file_volley_v1_worker_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -485,7 +638,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{1}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *JobList) GetJobs() []uint64 {
@@ -519,7 +672,7 @@ type Machine struct {
 
 func (x *Machine) Reset() {
 	*x = Machine{}
-	mi := &file_volley_v1_worker_proto_msgTypes[2]
+	mi := &file_volley_v1_worker_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -531,7 +684,7 @@ func (x *Machine) String() string {
 func (*Machine) ProtoMessage() {}
 
 func (x *Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[2]
+	mi := &file_volley_v1_worker_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -544,7 +697,7 @@ func (x *Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Machine.ProtoReflect.Descriptor instead.
 func (*Machine) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{2}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Machine) GetSpot() bool {
@@ -613,7 +766,7 @@ type LeaseUse struct {
 
 func (x *LeaseUse) Reset() {
 	*x = LeaseUse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[3]
+	mi := &file_volley_v1_worker_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -625,7 +778,7 @@ func (x *LeaseUse) String() string {
 func (*LeaseUse) ProtoMessage() {}
 
 func (x *LeaseUse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[3]
+	mi := &file_volley_v1_worker_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -638,7 +791,7 @@ func (x *LeaseUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseUse.ProtoReflect.Descriptor instead.
 func (*LeaseUse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{3}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *LeaseUse) GetLeaseId() uint64 {
@@ -676,7 +829,7 @@ type CpuLoan struct {
 
 func (x *CpuLoan) Reset() {
 	*x = CpuLoan{}
-	mi := &file_volley_v1_worker_proto_msgTypes[4]
+	mi := &file_volley_v1_worker_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -688,7 +841,7 @@ func (x *CpuLoan) String() string {
 func (*CpuLoan) ProtoMessage() {}
 
 func (x *CpuLoan) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[4]
+	mi := &file_volley_v1_worker_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -701,7 +854,7 @@ func (x *CpuLoan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CpuLoan.ProtoReflect.Descriptor instead.
 func (*CpuLoan) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CpuLoan) GetLeaseId() uint64 {
@@ -756,7 +909,7 @@ type Device struct {
 
 func (x *Device) Reset() {
 	*x = Device{}
-	mi := &file_volley_v1_worker_proto_msgTypes[5]
+	mi := &file_volley_v1_worker_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -768,7 +921,7 @@ func (x *Device) String() string {
 func (*Device) ProtoMessage() {}
 
 func (x *Device) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[5]
+	mi := &file_volley_v1_worker_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -781,7 +934,7 @@ func (x *Device) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Device.ProtoReflect.Descriptor instead.
 func (*Device) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Device) GetUuid() string {
@@ -889,7 +1042,7 @@ type ForeignUse struct {
 
 func (x *ForeignUse) Reset() {
 	*x = ForeignUse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[6]
+	mi := &file_volley_v1_worker_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -901,7 +1054,7 @@ func (x *ForeignUse) String() string {
 func (*ForeignUse) ProtoMessage() {}
 
 func (x *ForeignUse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[6]
+	mi := &file_volley_v1_worker_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -914,7 +1067,7 @@ func (x *ForeignUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForeignUse.ProtoReflect.Descriptor instead.
 func (*ForeignUse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ForeignUse) GetUuid() string {
@@ -976,7 +1129,7 @@ type DeviceEvent struct {
 
 func (x *DeviceEvent) Reset() {
 	*x = DeviceEvent{}
-	mi := &file_volley_v1_worker_proto_msgTypes[7]
+	mi := &file_volley_v1_worker_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -988,7 +1141,7 @@ func (x *DeviceEvent) String() string {
 func (*DeviceEvent) ProtoMessage() {}
 
 func (x *DeviceEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[7]
+	mi := &file_volley_v1_worker_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1001,7 +1154,7 @@ func (x *DeviceEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceEvent.ProtoReflect.Descriptor instead.
 func (*DeviceEvent) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DeviceEvent) GetUuid() string {
@@ -1068,7 +1221,7 @@ type DeviceSamples struct {
 
 func (x *DeviceSamples) Reset() {
 	*x = DeviceSamples{}
-	mi := &file_volley_v1_worker_proto_msgTypes[8]
+	mi := &file_volley_v1_worker_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1080,7 +1233,7 @@ func (x *DeviceSamples) String() string {
 func (*DeviceSamples) ProtoMessage() {}
 
 func (x *DeviceSamples) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[8]
+	mi := &file_volley_v1_worker_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1093,7 +1246,7 @@ func (x *DeviceSamples) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceSamples.ProtoReflect.Descriptor instead.
 func (*DeviceSamples) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{8}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DeviceSamples) GetPositions() []uint32 {
@@ -1193,7 +1346,7 @@ type IdleTask struct {
 
 func (x *IdleTask) Reset() {
 	*x = IdleTask{}
-	mi := &file_volley_v1_worker_proto_msgTypes[9]
+	mi := &file_volley_v1_worker_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1205,7 +1358,7 @@ func (x *IdleTask) String() string {
 func (*IdleTask) ProtoMessage() {}
 
 func (x *IdleTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[9]
+	mi := &file_volley_v1_worker_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1218,7 +1371,7 @@ func (x *IdleTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdleTask.ProtoReflect.Descriptor instead.
 func (*IdleTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *IdleTask) GetLeaseId() uint64 {
@@ -1278,7 +1431,7 @@ type TaskSamples struct {
 
 func (x *TaskSamples) Reset() {
 	*x = TaskSamples{}
-	mi := &file_volley_v1_worker_proto_msgTypes[10]
+	mi := &file_volley_v1_worker_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1290,7 +1443,7 @@ func (x *TaskSamples) String() string {
 func (*TaskSamples) ProtoMessage() {}
 
 func (x *TaskSamples) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[10]
+	mi := &file_volley_v1_worker_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1303,7 +1456,7 @@ func (x *TaskSamples) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskSamples.ProtoReflect.Descriptor instead.
 func (*TaskSamples) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *TaskSamples) GetLeaseId() []uint64 {
@@ -1404,7 +1557,7 @@ type InterimResult struct {
 
 func (x *InterimResult) Reset() {
 	*x = InterimResult{}
-	mi := &file_volley_v1_worker_proto_msgTypes[11]
+	mi := &file_volley_v1_worker_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1416,7 +1569,7 @@ func (x *InterimResult) String() string {
 func (*InterimResult) ProtoMessage() {}
 
 func (x *InterimResult) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[11]
+	mi := &file_volley_v1_worker_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1429,7 +1582,7 @@ func (x *InterimResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InterimResult.ProtoReflect.Descriptor instead.
 func (*InterimResult) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *InterimResult) GetOutput() string {
@@ -1462,7 +1615,7 @@ type GangReady struct {
 
 func (x *GangReady) Reset() {
 	*x = GangReady{}
-	mi := &file_volley_v1_worker_proto_msgTypes[12]
+	mi := &file_volley_v1_worker_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1474,7 +1627,7 @@ func (x *GangReady) String() string {
 func (*GangReady) ProtoMessage() {}
 
 func (x *GangReady) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[12]
+	mi := &file_volley_v1_worker_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1487,7 +1640,7 @@ func (x *GangReady) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangReady.ProtoReflect.Descriptor instead.
 func (*GangReady) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GangReady) GetLeaseId() uint64 {
@@ -1598,7 +1751,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_volley_v1_worker_proto_msgTypes[13]
+	mi := &file_volley_v1_worker_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1610,7 +1763,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[13]
+	mi := &file_volley_v1_worker_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1623,7 +1776,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Hello) GetNodeId() string {
@@ -1859,7 +2012,7 @@ type HeldLease struct {
 
 func (x *HeldLease) Reset() {
 	*x = HeldLease{}
-	mi := &file_volley_v1_worker_proto_msgTypes[14]
+	mi := &file_volley_v1_worker_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1871,7 +2024,7 @@ func (x *HeldLease) String() string {
 func (*HeldLease) ProtoMessage() {}
 
 func (x *HeldLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[14]
+	mi := &file_volley_v1_worker_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1884,7 +2037,7 @@ func (x *HeldLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldLease.ProtoReflect.Descriptor instead.
 func (*HeldLease) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *HeldLease) GetLeaseId() uint64 {
@@ -1930,7 +2083,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_volley_v1_worker_proto_msgTypes[15]
+	mi := &file_volley_v1_worker_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1942,7 +2095,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[15]
+	mi := &file_volley_v1_worker_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1955,7 +2108,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Report) GetSeq() uint64 {
@@ -1989,7 +2142,7 @@ type ReasonFindings struct {
 
 func (x *ReasonFindings) Reset() {
 	*x = ReasonFindings{}
-	mi := &file_volley_v1_worker_proto_msgTypes[16]
+	mi := &file_volley_v1_worker_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2001,7 +2154,7 @@ func (x *ReasonFindings) String() string {
 func (*ReasonFindings) ProtoMessage() {}
 
 func (x *ReasonFindings) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[16]
+	mi := &file_volley_v1_worker_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2014,7 +2167,7 @@ func (x *ReasonFindings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReasonFindings.ProtoReflect.Descriptor instead.
 func (*ReasonFindings) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReasonFindings) GetFindings() []*Finding {
@@ -2117,7 +2270,7 @@ type LeaseReport struct {
 
 func (x *LeaseReport) Reset() {
 	*x = LeaseReport{}
-	mi := &file_volley_v1_worker_proto_msgTypes[17]
+	mi := &file_volley_v1_worker_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2129,7 +2282,7 @@ func (x *LeaseReport) String() string {
 func (*LeaseReport) ProtoMessage() {}
 
 func (x *LeaseReport) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[17]
+	mi := &file_volley_v1_worker_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2142,7 +2295,7 @@ func (x *LeaseReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseReport.ProtoReflect.Descriptor instead.
 func (*LeaseReport) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LeaseReport) GetLeaseId() uint64 {
@@ -2424,7 +2577,7 @@ type RecordReport struct {
 
 func (x *RecordReport) Reset() {
 	*x = RecordReport{}
-	mi := &file_volley_v1_worker_proto_msgTypes[18]
+	mi := &file_volley_v1_worker_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2436,7 +2589,7 @@ func (x *RecordReport) String() string {
 func (*RecordReport) ProtoMessage() {}
 
 func (x *RecordReport) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[18]
+	mi := &file_volley_v1_worker_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2449,7 +2602,7 @@ func (x *RecordReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordReport.ProtoReflect.Descriptor instead.
 func (*RecordReport) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RecordReport) GetIndex() uint64 {
@@ -2552,7 +2705,7 @@ type ConnectResponse struct {
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[19]
+	mi := &file_volley_v1_worker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2564,7 +2717,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[19]
+	mi := &file_volley_v1_worker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2577,7 +2730,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ConnectResponse) GetWelcome() *Welcome {
@@ -2767,7 +2920,7 @@ type JobTimeout struct {
 
 func (x *JobTimeout) Reset() {
 	*x = JobTimeout{}
-	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	mi := &file_volley_v1_worker_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2779,7 +2932,7 @@ func (x *JobTimeout) String() string {
 func (*JobTimeout) ProtoMessage() {}
 
 func (x *JobTimeout) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	mi := &file_volley_v1_worker_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2792,7 +2945,7 @@ func (x *JobTimeout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobTimeout.ProtoReflect.Descriptor instead.
 func (*JobTimeout) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *JobTimeout) GetJob() uint64 {
@@ -2819,7 +2972,7 @@ type LimitList struct {
 
 func (x *LimitList) Reset() {
 	*x = LimitList{}
-	mi := &file_volley_v1_worker_proto_msgTypes[21]
+	mi := &file_volley_v1_worker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2831,7 +2984,7 @@ func (x *LimitList) String() string {
 func (*LimitList) ProtoMessage() {}
 
 func (x *LimitList) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[21]
+	mi := &file_volley_v1_worker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2844,7 +2997,7 @@ func (x *LimitList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitList.ProtoReflect.Descriptor instead.
 func (*LimitList) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LimitList) GetLimits() []*Limit {
@@ -2866,7 +3019,7 @@ type Preemption struct {
 
 func (x *Preemption) Reset() {
 	*x = Preemption{}
-	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	mi := &file_volley_v1_worker_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2878,7 +3031,7 @@ func (x *Preemption) String() string {
 func (*Preemption) ProtoMessage() {}
 
 func (x *Preemption) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	mi := &file_volley_v1_worker_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2891,7 +3044,7 @@ func (x *Preemption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preemption.ProtoReflect.Descriptor instead.
 func (*Preemption) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Preemption) GetInMs() int64 {
@@ -2914,7 +3067,7 @@ type Revocations struct {
 
 func (x *Revocations) Reset() {
 	*x = Revocations{}
-	mi := &file_volley_v1_worker_proto_msgTypes[23]
+	mi := &file_volley_v1_worker_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2926,7 +3079,7 @@ func (x *Revocations) String() string {
 func (*Revocations) ProtoMessage() {}
 
 func (x *Revocations) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[23]
+	mi := &file_volley_v1_worker_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2939,7 +3092,7 @@ func (x *Revocations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocations.ProtoReflect.Descriptor instead.
 func (*Revocations) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Revocations) GetSerials() []string {
@@ -2967,7 +3120,7 @@ type RevokedName struct {
 
 func (x *RevokedName) Reset() {
 	*x = RevokedName{}
-	mi := &file_volley_v1_worker_proto_msgTypes[24]
+	mi := &file_volley_v1_worker_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2979,7 +3132,7 @@ func (x *RevokedName) String() string {
 func (*RevokedName) ProtoMessage() {}
 
 func (x *RevokedName) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[24]
+	mi := &file_volley_v1_worker_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2992,7 +3145,7 @@ func (x *RevokedName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedName.ProtoReflect.Descriptor instead.
 func (*RevokedName) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RevokedName) GetName() string {
@@ -3028,7 +3181,7 @@ type GangStart struct {
 
 func (x *GangStart) Reset() {
 	*x = GangStart{}
-	mi := &file_volley_v1_worker_proto_msgTypes[25]
+	mi := &file_volley_v1_worker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3040,7 +3193,7 @@ func (x *GangStart) String() string {
 func (*GangStart) ProtoMessage() {}
 
 func (x *GangStart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[25]
+	mi := &file_volley_v1_worker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3053,7 +3206,7 @@ func (x *GangStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangStart.ProtoReflect.Descriptor instead.
 func (*GangStart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GangStart) GetLeaseId() uint64 {
@@ -3105,7 +3258,7 @@ type GangNode struct {
 
 func (x *GangNode) Reset() {
 	*x = GangNode{}
-	mi := &file_volley_v1_worker_proto_msgTypes[26]
+	mi := &file_volley_v1_worker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3117,7 +3270,7 @@ func (x *GangNode) String() string {
 func (*GangNode) ProtoMessage() {}
 
 func (x *GangNode) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[26]
+	mi := &file_volley_v1_worker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3130,7 +3283,7 @@ func (x *GangNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangNode.ProtoReflect.Descriptor instead.
 func (*GangNode) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GangNode) GetWorker() string {
@@ -3171,7 +3324,7 @@ type GetBlockRequest struct {
 
 func (x *GetBlockRequest) Reset() {
 	*x = GetBlockRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[27]
+	mi := &file_volley_v1_worker_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3183,7 +3336,7 @@ func (x *GetBlockRequest) String() string {
 func (*GetBlockRequest) ProtoMessage() {}
 
 func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[27]
+	mi := &file_volley_v1_worker_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3196,7 +3349,7 @@ func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockRequest.ProtoReflect.Descriptor instead.
 func (*GetBlockRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetBlockRequest) GetSha256() []byte {
@@ -3216,7 +3369,7 @@ type GetBlockResponse struct {
 
 func (x *GetBlockResponse) Reset() {
 	*x = GetBlockResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[28]
+	mi := &file_volley_v1_worker_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3228,7 +3381,7 @@ func (x *GetBlockResponse) String() string {
 func (*GetBlockResponse) ProtoMessage() {}
 
 func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[28]
+	mi := &file_volley_v1_worker_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3241,7 +3394,7 @@ func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockResponse.ProtoReflect.Descriptor instead.
 func (*GetBlockResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GetBlockResponse) GetData() []byte {
@@ -3265,7 +3418,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[29]
+	mi := &file_volley_v1_worker_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3277,7 +3430,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[29]
+	mi := &file_volley_v1_worker_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3290,7 +3443,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ExecRequest) GetStart() *ExecStart {
@@ -3339,7 +3492,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_volley_v1_worker_proto_msgTypes[30]
+	mi := &file_volley_v1_worker_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3351,7 +3504,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[30]
+	mi := &file_volley_v1_worker_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3364,7 +3517,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ExecStart) GetJob() uint64 {
@@ -3433,7 +3586,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[31]
+	mi := &file_volley_v1_worker_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3445,7 +3598,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[31]
+	mi := &file_volley_v1_worker_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3458,7 +3611,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ExecResponse) GetStdout() []byte {
@@ -3508,7 +3661,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_volley_v1_worker_proto_msgTypes[32]
+	mi := &file_volley_v1_worker_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3520,7 +3673,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[32]
+	mi := &file_volley_v1_worker_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3533,7 +3686,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ExecEnd) GetExitCode() uint32 {
@@ -3566,7 +3719,7 @@ type GossipSettings struct {
 
 func (x *GossipSettings) Reset() {
 	*x = GossipSettings{}
-	mi := &file_volley_v1_worker_proto_msgTypes[33]
+	mi := &file_volley_v1_worker_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3578,7 +3731,7 @@ func (x *GossipSettings) String() string {
 func (*GossipSettings) ProtoMessage() {}
 
 func (x *GossipSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[33]
+	mi := &file_volley_v1_worker_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3591,7 +3744,7 @@ func (x *GossipSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipSettings.ProtoReflect.Descriptor instead.
 func (*GossipSettings) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GossipSettings) GetRevision() uint64 {
@@ -3639,7 +3792,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_volley_v1_worker_proto_msgTypes[34]
+	mi := &file_volley_v1_worker_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3651,7 +3804,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[34]
+	mi := &file_volley_v1_worker_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3664,7 +3817,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Welcome) GetClusterId() string {
@@ -3726,7 +3879,7 @@ type WorkerJob struct {
 
 func (x *WorkerJob) Reset() {
 	*x = WorkerJob{}
-	mi := &file_volley_v1_worker_proto_msgTypes[35]
+	mi := &file_volley_v1_worker_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3738,7 +3891,7 @@ func (x *WorkerJob) String() string {
 func (*WorkerJob) ProtoMessage() {}
 
 func (x *WorkerJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[35]
+	mi := &file_volley_v1_worker_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3751,7 +3904,7 @@ func (x *WorkerJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerJob.ProtoReflect.Descriptor instead.
 func (*WorkerJob) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WorkerJob) GetJob() uint64 {
@@ -3852,7 +4005,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_volley_v1_worker_proto_msgTypes[36]
+	mi := &file_volley_v1_worker_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3864,7 +4017,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[36]
+	mi := &file_volley_v1_worker_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3877,7 +4030,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Grant) GetLeaseId() uint64 {
@@ -3999,7 +4152,7 @@ type Gang struct {
 
 func (x *Gang) Reset() {
 	*x = Gang{}
-	mi := &file_volley_v1_worker_proto_msgTypes[37]
+	mi := &file_volley_v1_worker_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4011,7 +4164,7 @@ func (x *Gang) String() string {
 func (*Gang) ProtoMessage() {}
 
 func (x *Gang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[37]
+	mi := &file_volley_v1_worker_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4024,7 +4177,7 @@ func (x *Gang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gang.ProtoReflect.Descriptor instead.
 func (*Gang) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Gang) GetNodes() uint32 {
@@ -4060,7 +4213,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_volley_v1_worker_proto_msgTypes[38]
+	mi := &file_volley_v1_worker_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4072,7 +4225,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[38]
+	mi := &file_volley_v1_worker_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4085,7 +4238,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Revoke) GetLeaseId() uint64 {
@@ -4187,7 +4340,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[39]
+	mi := &file_volley_v1_worker_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4199,7 +4352,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[39]
+	mi := &file_volley_v1_worker_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4212,7 +4365,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *LogRequest) GetRequestId() uint64 {
@@ -4379,7 +4532,7 @@ type TaskOutput struct {
 
 func (x *TaskOutput) Reset() {
 	*x = TaskOutput{}
-	mi := &file_volley_v1_worker_proto_msgTypes[40]
+	mi := &file_volley_v1_worker_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4391,7 +4544,7 @@ func (x *TaskOutput) String() string {
 func (*TaskOutput) ProtoMessage() {}
 
 func (x *TaskOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[40]
+	mi := &file_volley_v1_worker_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4404,7 +4557,7 @@ func (x *TaskOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskOutput.ProtoReflect.Descriptor instead.
 func (*TaskOutput) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *TaskOutput) GetStream() LogStream {
@@ -4457,7 +4610,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_volley_v1_worker_proto_msgTypes[41]
+	mi := &file_volley_v1_worker_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4469,7 +4622,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[41]
+	mi := &file_volley_v1_worker_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4482,7 +4635,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *LogChunk) GetRequestId() uint64 {
@@ -4524,7 +4677,7 @@ var File_volley_v1_worker_proto protoreflect.FileDescriptor
 
 const file_volley_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x14volley/v1/bill.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x17volley/v1/refusal.proto\x1a\x16volley/v1/reread.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x1cvolley/v1/unix_account.proto\x1a\x15volley/v1/usage.proto\x1a\x14volley/v1/wait.proto\"\xbc\t\n" +
+	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x14volley/v1/bill.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x17volley/v1/refusal.proto\x1a\x16volley/v1/reread.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x1cvolley/v1/unix_account.proto\x1a\x15volley/v1/usage.proto\x1a\x14volley/v1/wait.proto\"\xef\t\n" +
 	"\x0eConnectRequest\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\x12)\n" +
 	"\x06report\x18\x02 \x01(\v2\x11.volley.v1.ReportR\x06report\x12'\n" +
@@ -4547,7 +4700,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\vstore_error\x18\x9c6 \x01(\tH\x00R\n" +
 	"storeError\x88\x01\x01\x12,\n" +
 	"\amachine\x18\x11 \x01(\v2\x12.volley.v1.MachineR\amachine\x12+\n" +
-	"\x04disk\x18\x12 \x01(\v2\x17.volley.v1.DiskShortageR\x04disk\x12/\n" +
+	"\x04disk\x18\x12 \x01(\v2\x17.volley.v1.DiskShortageR\x04disk\x121\n" +
+	"\tdisk_room\x18\xfeD \x01(\v2\x13.volley.v1.DiskRoomR\bdiskRoom\x12/\n" +
 	"\tleft_jobs\x18\x13 \x01(\v2\x12.volley.v1.JobListR\bleftJobs\x12-\n" +
 	"\x06images\x18\x14 \x01(\v2\x15.volley.v1.NodeImagesR\x06images\x12@\n" +
 	"\x0elive_histories\x18\x82\x01 \x03(\v2\x18.volley.v1.HistoryUpdateR\rliveHistories\x12+\n" +
@@ -4556,7 +4710,18 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\bsilences\x18\xdc\v \x01(\v2\x17.volley.v1.TaskSilencesR\bsilences\x120\n" +
 	"\tcpu_loans\x18\xff\x03 \x03(\v2\x12.volley.v1.CpuLoanR\bcpuLoans\x129\n" +
 	"\fforeign_uses\x18\x91\x06 \x03(\v2\x15.volley.v1.ForeignUseR\vforeignUsesB\x0e\n" +
-	"\f_store_error\"\x1d\n" +
+	"\f_store_error\"i\n" +
+	"\bDiskRoom\x12\x14\n" +
+	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x16\n" +
+	"\x06inodes\x18\x02 \x01(\x03R\x06inodes\x12/\n" +
+	"\afillers\x18\x03 \x03(\v2\x15.volley.v1.DiskFillerR\afillers\"\x82\x01\n" +
+	"\n" +
+	"DiskFiller\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x16\n" +
+	"\x06inodes\x18\x03 \x01(\x03R\x06inodes\x12\x14\n" +
+	"\x05tasks\x18\x04 \x01(\x04R\x05tasks\x12\x1e\n" +
+	"\vfull_for_ms\x18\x05 \x01(\x03R\tfullForMs\"\x1d\n" +
 	"\aJobList\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\"\xcc\x01\n" +
 	"\aMachine\x12\x12\n" +
@@ -4973,176 +5138,180 @@ func file_volley_v1_worker_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_worker_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_volley_v1_worker_proto_goTypes = []any{
 	(DeviceHealth)(0),          // 0: volley.v1.DeviceHealth
 	(Outcome)(0),               // 1: volley.v1.Outcome
 	(*ConnectRequest)(nil),     // 2: volley.v1.ConnectRequest
-	(*JobList)(nil),            // 3: volley.v1.JobList
-	(*Machine)(nil),            // 4: volley.v1.Machine
-	(*LeaseUse)(nil),           // 5: volley.v1.LeaseUse
-	(*CpuLoan)(nil),            // 6: volley.v1.CpuLoan
-	(*Device)(nil),             // 7: volley.v1.Device
-	(*ForeignUse)(nil),         // 8: volley.v1.ForeignUse
-	(*DeviceEvent)(nil),        // 9: volley.v1.DeviceEvent
-	(*DeviceSamples)(nil),      // 10: volley.v1.DeviceSamples
-	(*IdleTask)(nil),           // 11: volley.v1.IdleTask
-	(*TaskSamples)(nil),        // 12: volley.v1.TaskSamples
-	(*InterimResult)(nil),      // 13: volley.v1.InterimResult
-	(*GangReady)(nil),          // 14: volley.v1.GangReady
-	(*Hello)(nil),              // 15: volley.v1.Hello
-	(*HeldLease)(nil),          // 16: volley.v1.HeldLease
-	(*Report)(nil),             // 17: volley.v1.Report
-	(*ReasonFindings)(nil),     // 18: volley.v1.ReasonFindings
-	(*LeaseReport)(nil),        // 19: volley.v1.LeaseReport
-	(*RecordReport)(nil),       // 20: volley.v1.RecordReport
-	(*ConnectResponse)(nil),    // 21: volley.v1.ConnectResponse
-	(*JobTimeout)(nil),         // 22: volley.v1.JobTimeout
-	(*LimitList)(nil),          // 23: volley.v1.LimitList
-	(*Preemption)(nil),         // 24: volley.v1.Preemption
-	(*Revocations)(nil),        // 25: volley.v1.Revocations
-	(*RevokedName)(nil),        // 26: volley.v1.RevokedName
-	(*GangStart)(nil),          // 27: volley.v1.GangStart
-	(*GangNode)(nil),           // 28: volley.v1.GangNode
-	(*GetBlockRequest)(nil),    // 29: volley.v1.GetBlockRequest
-	(*GetBlockResponse)(nil),   // 30: volley.v1.GetBlockResponse
-	(*ExecRequest)(nil),        // 31: volley.v1.ExecRequest
-	(*ExecStart)(nil),          // 32: volley.v1.ExecStart
-	(*ExecResponse)(nil),       // 33: volley.v1.ExecResponse
-	(*ExecEnd)(nil),            // 34: volley.v1.ExecEnd
-	(*GossipSettings)(nil),     // 35: volley.v1.GossipSettings
-	(*Welcome)(nil),            // 36: volley.v1.Welcome
-	(*WorkerJob)(nil),          // 37: volley.v1.WorkerJob
-	(*Grant)(nil),              // 38: volley.v1.Grant
-	(*Gang)(nil),               // 39: volley.v1.Gang
-	(*Revoke)(nil),             // 40: volley.v1.Revoke
-	(*LogRequest)(nil),         // 41: volley.v1.LogRequest
-	(*TaskOutput)(nil),         // 42: volley.v1.TaskOutput
-	(*LogChunk)(nil),           // 43: volley.v1.LogChunk
-	(*PermitRequest)(nil),      // 44: volley.v1.PermitRequest
-	(*DiskShortage)(nil),       // 45: volley.v1.DiskShortage
-	(*NodeImages)(nil),         // 46: volley.v1.NodeImages
-	(*HistoryUpdate)(nil),      // 47: volley.v1.HistoryUpdate
-	(*TaskWaits)(nil),          // 48: volley.v1.TaskWaits
-	(*NodeAccounts)(nil),       // 49: volley.v1.NodeAccounts
-	(*TaskSilences)(nil),       // 50: volley.v1.TaskSilences
-	(*Resources)(nil),          // 51: volley.v1.Resources
-	(*Label)(nil),              // 52: volley.v1.Label
-	(*InterruptedAttempt)(nil), // 53: volley.v1.InterruptedAttempt
-	(*ImageSupport)(nil),       // 54: volley.v1.ImageSupport
-	(*NodeLogin)(nil),          // 55: volley.v1.NodeLogin
-	(*BillReport)(nil),         // 56: volley.v1.BillReport
-	(*Finding)(nil),            // 57: volley.v1.Finding
-	(*PostponedTasks)(nil),     // 58: volley.v1.PostponedTasks
-	(*Reads)(nil),              // 59: volley.v1.Reads
-	(*StageTimes)(nil),         // 60: volley.v1.StageTimes
-	(*PermitResponse)(nil),     // 61: volley.v1.PermitResponse
-	(*ImageSource)(nil),        // 62: volley.v1.ImageSource
-	(*ImagePull)(nil),          // 63: volley.v1.ImagePull
-	(*WantedAccounts)(nil),     // 64: volley.v1.WantedAccounts
-	(*Pauses)(nil),             // 65: volley.v1.Pauses
-	(*Limit)(nil),              // 66: volley.v1.Limit
-	(*EnvVar)(nil),             // 67: volley.v1.EnvVar
-	(*JobSpec)(nil),            // 68: volley.v1.JobSpec
-	(*AddedRecord)(nil),        // 69: volley.v1.AddedRecord
-	(LogStream)(0),             // 70: volley.v1.LogStream
-	(*LogQuery)(nil),           // 71: volley.v1.LogQuery
-	(*RereadRequest)(nil),      // 72: volley.v1.RereadRequest
-	(*LeftFilesQuery)(nil),     // 73: volley.v1.LeftFilesQuery
-	(*StacksQuery)(nil),        // 74: volley.v1.StacksQuery
-	(RefusalReason)(0),         // 75: volley.v1.RefusalReason
+	(*DiskRoom)(nil),           // 3: volley.v1.DiskRoom
+	(*DiskFiller)(nil),         // 4: volley.v1.DiskFiller
+	(*JobList)(nil),            // 5: volley.v1.JobList
+	(*Machine)(nil),            // 6: volley.v1.Machine
+	(*LeaseUse)(nil),           // 7: volley.v1.LeaseUse
+	(*CpuLoan)(nil),            // 8: volley.v1.CpuLoan
+	(*Device)(nil),             // 9: volley.v1.Device
+	(*ForeignUse)(nil),         // 10: volley.v1.ForeignUse
+	(*DeviceEvent)(nil),        // 11: volley.v1.DeviceEvent
+	(*DeviceSamples)(nil),      // 12: volley.v1.DeviceSamples
+	(*IdleTask)(nil),           // 13: volley.v1.IdleTask
+	(*TaskSamples)(nil),        // 14: volley.v1.TaskSamples
+	(*InterimResult)(nil),      // 15: volley.v1.InterimResult
+	(*GangReady)(nil),          // 16: volley.v1.GangReady
+	(*Hello)(nil),              // 17: volley.v1.Hello
+	(*HeldLease)(nil),          // 18: volley.v1.HeldLease
+	(*Report)(nil),             // 19: volley.v1.Report
+	(*ReasonFindings)(nil),     // 20: volley.v1.ReasonFindings
+	(*LeaseReport)(nil),        // 21: volley.v1.LeaseReport
+	(*RecordReport)(nil),       // 22: volley.v1.RecordReport
+	(*ConnectResponse)(nil),    // 23: volley.v1.ConnectResponse
+	(*JobTimeout)(nil),         // 24: volley.v1.JobTimeout
+	(*LimitList)(nil),          // 25: volley.v1.LimitList
+	(*Preemption)(nil),         // 26: volley.v1.Preemption
+	(*Revocations)(nil),        // 27: volley.v1.Revocations
+	(*RevokedName)(nil),        // 28: volley.v1.RevokedName
+	(*GangStart)(nil),          // 29: volley.v1.GangStart
+	(*GangNode)(nil),           // 30: volley.v1.GangNode
+	(*GetBlockRequest)(nil),    // 31: volley.v1.GetBlockRequest
+	(*GetBlockResponse)(nil),   // 32: volley.v1.GetBlockResponse
+	(*ExecRequest)(nil),        // 33: volley.v1.ExecRequest
+	(*ExecStart)(nil),          // 34: volley.v1.ExecStart
+	(*ExecResponse)(nil),       // 35: volley.v1.ExecResponse
+	(*ExecEnd)(nil),            // 36: volley.v1.ExecEnd
+	(*GossipSettings)(nil),     // 37: volley.v1.GossipSettings
+	(*Welcome)(nil),            // 38: volley.v1.Welcome
+	(*WorkerJob)(nil),          // 39: volley.v1.WorkerJob
+	(*Grant)(nil),              // 40: volley.v1.Grant
+	(*Gang)(nil),               // 41: volley.v1.Gang
+	(*Revoke)(nil),             // 42: volley.v1.Revoke
+	(*LogRequest)(nil),         // 43: volley.v1.LogRequest
+	(*TaskOutput)(nil),         // 44: volley.v1.TaskOutput
+	(*LogChunk)(nil),           // 45: volley.v1.LogChunk
+	(*PermitRequest)(nil),      // 46: volley.v1.PermitRequest
+	(*DiskShortage)(nil),       // 47: volley.v1.DiskShortage
+	(*NodeImages)(nil),         // 48: volley.v1.NodeImages
+	(*HistoryUpdate)(nil),      // 49: volley.v1.HistoryUpdate
+	(*TaskWaits)(nil),          // 50: volley.v1.TaskWaits
+	(*NodeAccounts)(nil),       // 51: volley.v1.NodeAccounts
+	(*TaskSilences)(nil),       // 52: volley.v1.TaskSilences
+	(*Resources)(nil),          // 53: volley.v1.Resources
+	(*Label)(nil),              // 54: volley.v1.Label
+	(*InterruptedAttempt)(nil), // 55: volley.v1.InterruptedAttempt
+	(*ImageSupport)(nil),       // 56: volley.v1.ImageSupport
+	(*NodeLogin)(nil),          // 57: volley.v1.NodeLogin
+	(*BillReport)(nil),         // 58: volley.v1.BillReport
+	(*Finding)(nil),            // 59: volley.v1.Finding
+	(*PostponedTasks)(nil),     // 60: volley.v1.PostponedTasks
+	(*Reads)(nil),              // 61: volley.v1.Reads
+	(*StageTimes)(nil),         // 62: volley.v1.StageTimes
+	(*PermitResponse)(nil),     // 63: volley.v1.PermitResponse
+	(*ImageSource)(nil),        // 64: volley.v1.ImageSource
+	(*ImagePull)(nil),          // 65: volley.v1.ImagePull
+	(*WantedAccounts)(nil),     // 66: volley.v1.WantedAccounts
+	(*Pauses)(nil),             // 67: volley.v1.Pauses
+	(*Limit)(nil),              // 68: volley.v1.Limit
+	(*EnvVar)(nil),             // 69: volley.v1.EnvVar
+	(*JobSpec)(nil),            // 70: volley.v1.JobSpec
+	(*AddedRecord)(nil),        // 71: volley.v1.AddedRecord
+	(LogStream)(0),             // 72: volley.v1.LogStream
+	(*LogQuery)(nil),           // 73: volley.v1.LogQuery
+	(*RereadRequest)(nil),      // 74: volley.v1.RereadRequest
+	(*LeftFilesQuery)(nil),     // 75: volley.v1.LeftFilesQuery
+	(*StacksQuery)(nil),        // 76: volley.v1.StacksQuery
+	(RefusalReason)(0),         // 77: volley.v1.RefusalReason
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
-	15, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
-	17, // 1: volley.v1.ConnectRequest.report:type_name -> volley.v1.Report
-	43, // 2: volley.v1.ConnectRequest.logs:type_name -> volley.v1.LogChunk
-	10, // 3: volley.v1.ConnectRequest.samples:type_name -> volley.v1.DeviceSamples
-	9,  // 4: volley.v1.ConnectRequest.device_events:type_name -> volley.v1.DeviceEvent
-	14, // 5: volley.v1.ConnectRequest.gang_ready:type_name -> volley.v1.GangReady
-	12, // 6: volley.v1.ConnectRequest.task_samples:type_name -> volley.v1.TaskSamples
-	44, // 7: volley.v1.ConnectRequest.permits:type_name -> volley.v1.PermitRequest
-	5,  // 8: volley.v1.ConnectRequest.lease_uses:type_name -> volley.v1.LeaseUse
-	4,  // 9: volley.v1.ConnectRequest.machine:type_name -> volley.v1.Machine
-	45, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
-	3,  // 11: volley.v1.ConnectRequest.left_jobs:type_name -> volley.v1.JobList
-	46, // 12: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
-	47, // 13: volley.v1.ConnectRequest.live_histories:type_name -> volley.v1.HistoryUpdate
-	48, // 14: volley.v1.ConnectRequest.waits:type_name -> volley.v1.TaskWaits
-	49, // 15: volley.v1.ConnectRequest.unix_accounts:type_name -> volley.v1.NodeAccounts
-	50, // 16: volley.v1.ConnectRequest.silences:type_name -> volley.v1.TaskSilences
-	6,  // 17: volley.v1.ConnectRequest.cpu_loans:type_name -> volley.v1.CpuLoan
-	8,  // 18: volley.v1.ConnectRequest.foreign_uses:type_name -> volley.v1.ForeignUse
-	0,  // 19: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
-	0,  // 20: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
-	11, // 21: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
-	13, // 22: volley.v1.TaskSamples.interim_result:type_name -> volley.v1.InterimResult
-	27, // 23: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
-	51, // 24: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
-	52, // 25: volley.v1.Hello.labels:type_name -> volley.v1.Label
-	16, // 26: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
-	53, // 27: volley.v1.Hello.interrupted:type_name -> volley.v1.InterruptedAttempt
-	7,  // 28: volley.v1.Hello.devices:type_name -> volley.v1.Device
-	8,  // 29: volley.v1.Hello.foreign_uses:type_name -> volley.v1.ForeignUse
-	4,  // 30: volley.v1.Hello.machine:type_name -> volley.v1.Machine
-	54, // 31: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
-	55, // 32: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
-	19, // 33: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
-	56, // 34: volley.v1.Report.bills:type_name -> volley.v1.BillReport
-	57, // 35: volley.v1.ReasonFindings.findings:type_name -> volley.v1.Finding
-	53, // 36: volley.v1.LeaseReport.interrupted:type_name -> volley.v1.InterruptedAttempt
-	20, // 37: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
-	47, // 38: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
-	58, // 39: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
-	59, // 40: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
-	60, // 41: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
-	18, // 42: volley.v1.LeaseReport.reason_findings:type_name -> volley.v1.ReasonFindings
-	36, // 43: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
-	37, // 44: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
-	38, // 45: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
-	40, // 46: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
-	41, // 47: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
-	35, // 48: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
-	27, // 49: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
-	25, // 50: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
-	61, // 51: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
-	24, // 52: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
-	3,  // 53: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
-	62, // 54: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
-	63, // 55: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
-	64, // 56: volley.v1.ConnectResponse.wanted_accounts:type_name -> volley.v1.WantedAccounts
-	65, // 57: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
-	23, // 58: volley.v1.ConnectResponse.limits:type_name -> volley.v1.LimitList
-	22, // 59: volley.v1.ConnectResponse.job_timeouts:type_name -> volley.v1.JobTimeout
-	66, // 60: volley.v1.LimitList.limits:type_name -> volley.v1.Limit
-	26, // 61: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
-	28, // 62: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
-	32, // 63: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
-	67, // 64: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
-	34, // 65: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
-	68, // 66: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
-	67, // 67: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
-	39, // 68: volley.v1.Grant.gang:type_name -> volley.v1.Gang
-	20, // 69: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
-	69, // 70: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
-	70, // 71: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
-	70, // 72: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	71, // 73: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
-	72, // 74: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
-	73, // 75: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
-	74, // 76: volley.v1.LogRequest.stacks:type_name -> volley.v1.StacksQuery
-	70, // 77: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	75, // 78: volley.v1.LogChunk.error_reason:type_name -> volley.v1.RefusalReason
-	2,  // 79: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	31, // 80: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	29, // 81: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	21, // 82: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	33, // 83: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	30, // 84: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	82, // [82:85] is the sub-list for method output_type
-	79, // [79:82] is the sub-list for method input_type
-	79, // [79:79] is the sub-list for extension type_name
-	79, // [79:79] is the sub-list for extension extendee
-	0,  // [0:79] is the sub-list for field type_name
+	17, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
+	19, // 1: volley.v1.ConnectRequest.report:type_name -> volley.v1.Report
+	45, // 2: volley.v1.ConnectRequest.logs:type_name -> volley.v1.LogChunk
+	12, // 3: volley.v1.ConnectRequest.samples:type_name -> volley.v1.DeviceSamples
+	11, // 4: volley.v1.ConnectRequest.device_events:type_name -> volley.v1.DeviceEvent
+	16, // 5: volley.v1.ConnectRequest.gang_ready:type_name -> volley.v1.GangReady
+	14, // 6: volley.v1.ConnectRequest.task_samples:type_name -> volley.v1.TaskSamples
+	46, // 7: volley.v1.ConnectRequest.permits:type_name -> volley.v1.PermitRequest
+	7,  // 8: volley.v1.ConnectRequest.lease_uses:type_name -> volley.v1.LeaseUse
+	6,  // 9: volley.v1.ConnectRequest.machine:type_name -> volley.v1.Machine
+	47, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
+	3,  // 11: volley.v1.ConnectRequest.disk_room:type_name -> volley.v1.DiskRoom
+	5,  // 12: volley.v1.ConnectRequest.left_jobs:type_name -> volley.v1.JobList
+	48, // 13: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
+	49, // 14: volley.v1.ConnectRequest.live_histories:type_name -> volley.v1.HistoryUpdate
+	50, // 15: volley.v1.ConnectRequest.waits:type_name -> volley.v1.TaskWaits
+	51, // 16: volley.v1.ConnectRequest.unix_accounts:type_name -> volley.v1.NodeAccounts
+	52, // 17: volley.v1.ConnectRequest.silences:type_name -> volley.v1.TaskSilences
+	8,  // 18: volley.v1.ConnectRequest.cpu_loans:type_name -> volley.v1.CpuLoan
+	10, // 19: volley.v1.ConnectRequest.foreign_uses:type_name -> volley.v1.ForeignUse
+	4,  // 20: volley.v1.DiskRoom.fillers:type_name -> volley.v1.DiskFiller
+	0,  // 21: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
+	0,  // 22: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
+	13, // 23: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
+	15, // 24: volley.v1.TaskSamples.interim_result:type_name -> volley.v1.InterimResult
+	29, // 25: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
+	53, // 26: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
+	54, // 27: volley.v1.Hello.labels:type_name -> volley.v1.Label
+	18, // 28: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
+	55, // 29: volley.v1.Hello.interrupted:type_name -> volley.v1.InterruptedAttempt
+	9,  // 30: volley.v1.Hello.devices:type_name -> volley.v1.Device
+	10, // 31: volley.v1.Hello.foreign_uses:type_name -> volley.v1.ForeignUse
+	6,  // 32: volley.v1.Hello.machine:type_name -> volley.v1.Machine
+	56, // 33: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
+	57, // 34: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
+	21, // 35: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
+	58, // 36: volley.v1.Report.bills:type_name -> volley.v1.BillReport
+	59, // 37: volley.v1.ReasonFindings.findings:type_name -> volley.v1.Finding
+	55, // 38: volley.v1.LeaseReport.interrupted:type_name -> volley.v1.InterruptedAttempt
+	22, // 39: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
+	49, // 40: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
+	60, // 41: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
+	61, // 42: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
+	62, // 43: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
+	20, // 44: volley.v1.LeaseReport.reason_findings:type_name -> volley.v1.ReasonFindings
+	38, // 45: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
+	39, // 46: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
+	40, // 47: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
+	42, // 48: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
+	43, // 49: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
+	37, // 50: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
+	29, // 51: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
+	27, // 52: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
+	63, // 53: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
+	26, // 54: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
+	5,  // 55: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
+	64, // 56: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
+	65, // 57: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
+	66, // 58: volley.v1.ConnectResponse.wanted_accounts:type_name -> volley.v1.WantedAccounts
+	67, // 59: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
+	25, // 60: volley.v1.ConnectResponse.limits:type_name -> volley.v1.LimitList
+	24, // 61: volley.v1.ConnectResponse.job_timeouts:type_name -> volley.v1.JobTimeout
+	68, // 62: volley.v1.LimitList.limits:type_name -> volley.v1.Limit
+	28, // 63: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
+	30, // 64: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
+	34, // 65: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
+	69, // 66: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
+	36, // 67: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
+	70, // 68: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
+	69, // 69: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
+	41, // 70: volley.v1.Grant.gang:type_name -> volley.v1.Gang
+	22, // 71: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
+	71, // 72: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
+	72, // 73: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
+	72, // 74: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
+	73, // 75: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
+	74, // 76: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
+	75, // 77: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	76, // 78: volley.v1.LogRequest.stacks:type_name -> volley.v1.StacksQuery
+	72, // 79: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	77, // 80: volley.v1.LogChunk.error_reason:type_name -> volley.v1.RefusalReason
+	2,  // 81: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	33, // 82: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	31, // 83: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	23, // 84: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	35, // 85: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	32, // 86: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	84, // [84:87] is the sub-list for method output_type
+	81, // [81:84] is the sub-list for method input_type
+	81, // [81:81] is the sub-list for extension type_name
+	81, // [81:81] is the sub-list for extension extendee
+	0,  // [0:81] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -5169,18 +5338,18 @@ func file_volley_v1_worker_proto_init() {
 	file_volley_v1_usage_proto_init()
 	file_volley_v1_wait_proto_init()
 	file_volley_v1_worker_proto_msgTypes[0].OneofWrappers = []any{}
-	file_volley_v1_worker_proto_msgTypes[5].OneofWrappers = []any{}
-	file_volley_v1_worker_proto_msgTypes[11].OneofWrappers = []any{}
+	file_volley_v1_worker_proto_msgTypes[7].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[13].OneofWrappers = []any{}
-	file_volley_v1_worker_proto_msgTypes[19].OneofWrappers = []any{}
-	file_volley_v1_worker_proto_msgTypes[35].OneofWrappers = []any{}
+	file_volley_v1_worker_proto_msgTypes[15].OneofWrappers = []any{}
+	file_volley_v1_worker_proto_msgTypes[21].OneofWrappers = []any{}
+	file_volley_v1_worker_proto_msgTypes[37].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_worker_proto_rawDesc), len(file_volley_v1_worker_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   42,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   2,
 		},
