@@ -92,10 +92,14 @@ dist-chart: ## Build the Helm chart
 	sed 's/^version: .*/version: $(VERSION)/' packaging/helm/volley/Chart.yaml >.bin/helm/volley/Chart.yaml
 	tar -C .bin/helm -czf dist/volley-chart.tgz volley
 
+.PHONY: vm-image
+vm-image:
+	@$(call install-debian,qemu-system-x86 mmdebstrap e2fsprogs)
+	@packaging/systemd/vmtest/image >/dev/null
+
 # The upgrade from a release is tested too if its volley and volley-worker.service are in .bench/systemd-vm/release.
 .PHONY: systemd-vm
-systemd-vm: ## Kill the worker under systemd and cgroup v2, in QEMU (Debian, root; SCENARIOS='kills user' SUITE=trixie)
-	@{ command -v qemu-system-x86_64 && command -v mmdebstrap && command -v mke2fs; } >/dev/null || { apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends qemu-system-x86 mmdebstrap e2fsprogs; }
-	CGO_ENABLED=0 $(GO) build -o .bench/systemd-vm/volley ./cmd/volley
+systemd-vm: vm-image ## Run logins, NFS homes and the units under systemd and cgroup v2, in QEMU (Debian, root; SCENARIOS='kills user' SUITE=trixie)
+	CGO_ENABLED=0 $(GO) build -ldflags '-s -w' -o .bench/systemd-vm/volley ./cmd/volley
 	CGO_ENABLED=0 $(GO) test -c -vet=off -o .bench/systemd-vm/runner.test ./worker/runner
 	packaging/systemd/vmtest/run .bench/systemd-vm $(SCENARIOS)
