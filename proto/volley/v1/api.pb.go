@@ -4497,7 +4497,12 @@ type Node struct {
 	// The disk shortage that keeps tasks from starting; unset: none.
 	Disk *DiskShortage `protobuf:"bytes,65,opt,name=disk,proto3" json:"disk,omitempty"`
 	// Unset: its worker is too old for images.
-	Images        *ImageSupport `protobuf:"bytes,66,opt,name=images,proto3" json:"images,omitempty"`
+	Images *ImageSupport `protobuf:"bytes,66,opt,name=images,proto3" json:"images,omitempty"`
+	// Why its worker has closed it: tasks cannot start, or its health check fails.
+	// Empty: it has not. Unless an operator has given one, it is also `drain_reason`.
+	Fault string `protobuf:"bytes,8810,opt,name=fault,proto3" json:"fault,omitempty"`
+	// How many accounts get no tasks here, because only other nodes have their homes.
+	MissingHomes  uint32 `protobuf:"varint,8811,opt,name=missing_homes,json=missingHomes,proto3" json:"missing_homes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4733,6 +4738,20 @@ func (x *Node) GetImages() *ImageSupport {
 		return x.Images
 	}
 	return nil
+}
+
+func (x *Node) GetFault() string {
+	if x != nil {
+		return x.Fault
+	}
+	return ""
+}
+
+func (x *Node) GetMissingHomes() uint32 {
+	if x != nil {
+		return x.MissingHomes
+	}
+	return 0
 }
 
 // DiskShortage describes a file system with too little free space.
@@ -7474,7 +7493,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x10ListNodesRequest\"c\n" +
 	"\x11ListNodesResponse\x12%\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x0f.volley.v1.NodeR\x05nodes\x12'\n" +
-	"\x06others\x18\x02 \x03(\v2\x0f.volley.v1.NodeR\x06others\"\xcd\a\n" +
+	"\x06others\x18\x02 \x03(\v2\x0f.volley.v1.NodeR\x06others\"\x8a\b\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12*\n" +
@@ -7508,7 +7527,9 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\aends_at\x18? \x01(\x03R\x06endsAt\x120\n" +
 	"\tspot_pool\x18@ \x01(\v2\x13.volley.v1.SpotPoolR\bspotPool\x12+\n" +
 	"\x04disk\x18A \x01(\v2\x17.volley.v1.DiskShortageR\x04disk\x12/\n" +
-	"\x06images\x18B \x01(\v2\x17.volley.v1.ImageSupportR\x06images\"f\n" +
+	"\x06images\x18B \x01(\v2\x17.volley.v1.ImageSupportR\x06images\x12\x15\n" +
+	"\x05fault\x18\xeaD \x01(\tR\x05fault\x12$\n" +
+	"\rmissing_homes\x18\xebD \x01(\rR\fmissingHomes\"f\n" +
 	"\fDiskShortage\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
 	"\x04free\x18\x02 \x01(\x03R\x04free\x12\x16\n" +

@@ -117,7 +117,12 @@ type NodeAccount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Why it cannot, for users. Empty: it can.
-	Refusal       string `protobuf:"bytes,2,opt,name=refusal,proto3" json:"refusal,omitempty"`
+	Refusal string `protobuf:"bytes,2,opt,name=refusal,proto3" json:"refusal,omitempty"`
+	// The node has the account's home directory. Neither this nor `missing_home`:
+	// that is not known.
+	HasHome bool `protobuf:"varint,3,opt,name=has_home,json=hasHome,proto3" json:"has_home,omitempty"`
+	// What is wrong with the home directory, for users, as in "/home/ann does not exist".
+	MissingHome   string `protobuf:"bytes,4,opt,name=missing_home,json=missingHome,proto3" json:"missing_home,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -166,6 +171,20 @@ func (x *NodeAccount) GetRefusal() string {
 	return ""
 }
 
+func (x *NodeAccount) GetHasHome() bool {
+	if x != nil {
+		return x.HasHome
+	}
+	return false
+}
+
+func (x *NodeAccount) GetMissingHome() string {
+	if x != nil {
+		return x.MissingHome
+	}
+	return ""
+}
+
 var File_volley_v1_unix_account_proto protoreflect.FileDescriptor
 
 const file_volley_v1_unix_account_proto_rawDesc = "" +
@@ -175,12 +194,14 @@ const file_volley_v1_unix_account_proto_rawDesc = "" +
 	"\x05names\x18\x01 \x03(\tR\x05names\"H\n" +
 	"\fNodeAccounts\x128\n" +
 	"\baccounts\x18\x01 \x03(\v2\x16.volley.v1.NodeAccountB\x04\x80\xd3\x18\n" +
-	"R\baccounts\"G\n" +
+	"R\baccounts\"\x91\x01\n" +
 	"\vNodeAccount\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\n" +
 	"R\x04name\x12\x1e\n" +
 	"\arefusal\x18\x02 \x01(\tB\x04\x80\xd3\x18\n" +
-	"R\arefusalB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
+	"R\arefusal\x12\x1f\n" +
+	"\bhas_home\x18\x03 \x01(\bB\x04\x80\xd3\x18\vR\ahasHome\x12'\n" +
+	"\fmissing_home\x18\x04 \x01(\tB\x04\x80\xd3\x18\vR\vmissingHomeB9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
 var (
 	file_volley_v1_unix_account_proto_rawDescOnce sync.Once

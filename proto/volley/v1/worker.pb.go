@@ -175,6 +175,9 @@ type ConnectRequest struct {
 	Bye bool `protobuf:"varint,5,opt,name=bye,proto3" json:"bye,omitempty"`
 	// The worker takes no new work from now on, and finishes what it holds.
 	Drain bool `protobuf:"varint,6,opt,name=drain,proto3" json:"drain,omitempty"`
+	// With `drain`: what is wrong with the node, for users. Empty: the worker drains
+	// for another reason. Both are sent again when it changes.
+	Fault string `protobuf:"bytes,8810,opt,name=fault,proto3" json:"fault,omitempty"`
 	// Device activity, about once a second. Not journaled, never repeated.
 	Samples *DeviceSamples `protobuf:"bytes,7,opt,name=samples,proto3" json:"samples,omitempty"`
 	// Changes of device health. Every Hello repeats the current health in
@@ -312,6 +315,13 @@ func (x *ConnectRequest) GetDrain() bool {
 		return x.Drain
 	}
 	return false
+}
+
+func (x *ConnectRequest) GetFault() string {
+	if x != nil {
+		return x.Fault
+	}
+	return ""
 }
 
 func (x *ConnectRequest) GetSamples() *DeviceSamples {
@@ -4677,14 +4687,16 @@ var File_volley_v1_worker_proto protoreflect.FileDescriptor
 
 const file_volley_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x14volley/v1/bill.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x17volley/v1/refusal.proto\x1a\x16volley/v1/reread.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x1cvolley/v1/unix_account.proto\x1a\x15volley/v1/usage.proto\x1a\x14volley/v1/wait.proto\"\xef\t\n" +
+	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x14volley/v1/bill.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x17volley/v1/refusal.proto\x1a\x16volley/v1/reread.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x1cvolley/v1/unix_account.proto\x1a\x15volley/v1/usage.proto\x1a\x14volley/v1/wait.proto\"\x86\n" +
+	"\n" +
 	"\x0eConnectRequest\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\x12)\n" +
 	"\x06report\x18\x02 \x01(\v2\x11.volley.v1.ReportR\x06report\x12'\n" +
 	"\x04logs\x18\x03 \x03(\v2\x13.volley.v1.LogChunkR\x04logs\x12\x1c\n" +
 	"\theartbeat\x18\x04 \x01(\bR\theartbeat\x12\x10\n" +
 	"\x03bye\x18\x05 \x01(\bR\x03bye\x12\x14\n" +
-	"\x05drain\x18\x06 \x01(\bR\x05drain\x122\n" +
+	"\x05drain\x18\x06 \x01(\bR\x05drain\x12\x15\n" +
+	"\x05fault\x18\xeaD \x01(\tR\x05fault\x122\n" +
 	"\asamples\x18\a \x01(\v2\x18.volley.v1.DeviceSamplesR\asamples\x12;\n" +
 	"\rdevice_events\x18\b \x03(\v2\x16.volley.v1.DeviceEventR\fdeviceEvents\x123\n" +
 	"\n" +

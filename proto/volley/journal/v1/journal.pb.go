@@ -2432,7 +2432,9 @@ type WorkerDrain struct {
 	NodeId string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Drain  bool                   `protobuf:"varint,2,opt,name=drain,proto3" json:"drain,omitempty"`
 	// The entry is refused for another epoch. 0: written by an older version.
-	Epoch         uint64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Epoch uint64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// With `drain`: what is wrong with the node. Empty: nothing.
+	Fault         string `protobuf:"bytes,4,opt,name=fault,proto3" json:"fault,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2486,6 +2488,13 @@ func (x *WorkerDrain) GetEpoch() uint64 {
 		return x.Epoch
 	}
 	return 0
+}
+
+func (x *WorkerDrain) GetFault() string {
+	if x != nil {
+		return x.Fault
+	}
+	return ""
 }
 
 // WorkerMachine updates a worker's machine after its Hello.
@@ -5354,8 +5363,10 @@ type SnapshotWorker struct {
 	// For a live Spot machine: the time up to which it is counted in its pool.
 	Counted int64 `protobuf:"varint,21,opt,name=counted,proto3" json:"counted,omitempty"`
 	// It was reclaimed after a notice from its cloud, and counted as preempted.
-	Taken         bool             `protobuf:"varint,22,opt,name=taken,proto3" json:"taken,omitempty"`
-	UnixAccounts  *v1.NodeAccounts `protobuf:"bytes,6910,opt,name=unix_accounts,json=unixAccounts,proto3" json:"unix_accounts,omitempty"`
+	Taken        bool             `protobuf:"varint,22,opt,name=taken,proto3" json:"taken,omitempty"`
+	UnixAccounts *v1.NodeAccounts `protobuf:"bytes,6910,opt,name=unix_accounts,json=unixAccounts,proto3" json:"unix_accounts,omitempty"`
+	// With `leaving`: what is wrong with the node.
+	Fault         string `protobuf:"bytes,8810,opt,name=fault,proto3" json:"fault,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5479,6 +5490,13 @@ func (x *SnapshotWorker) GetUnixAccounts() *v1.NodeAccounts {
 		return x.UnixAccounts
 	}
 	return nil
+}
+
+func (x *SnapshotWorker) GetFault() string {
+	if x != nil {
+		return x.Fault
+	}
+	return ""
 }
 
 // SnapshotSpotPool has the statistics of similar Spot machines, for the current
@@ -7896,11 +7914,12 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"WorkerLeft\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x13\n" +
-	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\"R\n" +
+	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\"n\n" +
 	"\vWorkerDrain\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
 	"\x05drain\x18\x02 \x01(\bR\x05drain\x12\x14\n" +
-	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\"\x86\x01\n" +
+	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x1a\n" +
+	"\x05fault\x18\x04 \x01(\tB\x04\x80\xd3\x18\vR\x05fault\"\x86\x01\n" +
 	"\rWorkerMachine\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x18\n" +
@@ -8140,7 +8159,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
 	"next_lease\x18\x05 \x01(\x04R\tnextLease\x12\x12\n" +
 	"\x04done\x18\x06 \x03(\x04R\x04done\x12\x18\n" +
-	"\aretired\x18\a \x03(\x04R\aretired\"\xca\x03\n" +
+	"\aretired\x18\a \x03(\x04R\aretired\"\xe7\x03\n" +
 	"\x0eSnapshotWorker\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x16\n" +
@@ -8156,7 +8175,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\acounted\x18\x15 \x01(\x03R\acounted\x12\x14\n" +
 	"\x05taken\x18\x16 \x01(\bR\x05taken\x12C\n" +
 	"\runix_accounts\x18\xfe5 \x01(\v2\x17.volley.v1.NodeAccountsB\x04\x80\xd3\x18\n" +
-	"R\funixAccounts\"\x91\x02\n" +
+	"R\funixAccounts\x12\x1b\n" +
+	"\x05fault\x18\xeaD \x01(\tB\x04\x80\xd3\x18\vR\x05fault\"\x91\x02\n" +
 	"\x10SnapshotSpotPool\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\x12\x12\n" +
 	"\x04zone\x18\x02 \x01(\tR\x04zone\x12#\n" +
