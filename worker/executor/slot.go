@@ -663,6 +663,7 @@ func (s *Slot) buildCommand(c *execution) error {
 		StandbyKey: standbyKey(t),
 		Owner:      describeOwner(s, c, s.spec.Owner.Given[:0]),
 	}
+	s.spec.SpareLoaders = t.Spec.GetSpareLoaders() && t.Spec.GetBatchScript() == nil // its step passes signals on as Slurm does
 	if p.inImage {
 		if t.Image == nil { // rather than run it on the node's files
 			return errors.New("this worker does not hold the image of the job")

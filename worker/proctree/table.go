@@ -17,6 +17,8 @@ const (
 	TicksPerSecond = 100
 	// maxDepth bounds how many ancestors of a process are followed.
 	maxDepth = 128
+	// forkNoExec is the kernel's PF_FORKNOEXEC among the flags of a process.
+	forkNoExec = 0x40
 )
 
 // Values of Process.tree beside the position of a root.
@@ -38,7 +40,9 @@ type Process struct {
 	// The IDs of its parent, process group and session.
 	Parent, Group, Session int
 
-	tree int
+	// isFork says that it has executed no program since its parent forked it.
+	isFork, isZombie bool
+	tree             int
 }
 
 // Table reads processes. It keeps its memory from one scan to the next.
@@ -147,6 +151,7 @@ func parseStat(text []byte) (p Process, ok bool) {
 	for word := range bytes.FieldsSeq(text[i+1:]) {
 		field++
 		if field < 4 {
+			p.isZombie = word[0] == 'Z' || word[0] == 'X'
 			continue
 		}
 		v, err := strconv.ParseInt(string(word), 10, 64) // only fields after the 24th may overflow
@@ -161,6 +166,8 @@ func parseStat(text []byte) (p Process, ok bool) {
 			p.Group = int(v)
 		case 6:
 			p.Session = int(v)
+		case 9:
+			p.isFork = v&forkNoExec != 0
 		case 14, 15, 16, 17: // utime, stime, cutime, cstime
 			p.Ticks += uint64(v)
 		case 22:
@@ -171,4 +178,24 @@ func parseStat(text []byte) (p Process, ok bool) {
 		}
 	}
 	return p, false
+}
+
+// IsRunning reports whether the process has not ended since it was read.
+func (p Process) IsRunning() bool {
+	now, exists := ReadProcess("/proc", p.PID)
+	return exists && now.Start == p.Start && !now.isZombie
+}
+
+// Signal sends signals to the process, unless it has ended. It never hits a later process with the same PID.
+func (p Process) Signal(signals ...os.Signal) {
+	handle, err := os.FindProcess(p.PID) // before the check
+	if err != nil {
+		return
+	}
+	defer handle.Release() //nolint:errcheck // holds no data
+	if p.IsRunning() {
+		for _, sig := range signals {
+			_ = handle.Signal(sig) // it has just ended
+		}
+	}
 }

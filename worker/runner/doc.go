@@ -53,6 +53,9 @@
 // still holds the process id (the wait looks first with WNOWAIT, and no signal is sent
 // after), so a recycled id is never hit.
 //
+// With Spec.SpareLoaders a goroutine sends SIGTERM to single processes, also outside the group, in the order of
+// proctree.StopPlan. Wait then also waits for the trainers of that plan, until the grace ends.
+//
 // A process that leaves its group, by setsid, is killed with the cgroup, where the task
 // has one, and on Linux as an orphan: see [KeepFirstThread]. Without both it survives
 // the task, and what it writes to the task's output is not kept.

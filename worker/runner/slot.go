@@ -131,7 +131,7 @@ func (s *Slot) start(spec *Spec, sharer Sharer) (*Task, error) {
 	s.files[2] = s.descriptor(spec.Stderr)
 	s.attr.Dir = spec.Dir
 	s.attr.Env = spec.Env
-	t := &Task{grace: spec.Grace, stopSignal: spec.StopSignal, orphans: s.r.orphans, sharer: sharer}
+	t := &Task{grace: spec.Grace, stopSignal: spec.StopSignal, spareLoaders: spec.SpareLoaders, orphans: s.r.orphans, sharer: sharer}
 	if t.grace == 0 {
 		t.grace = DefaultGrace
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -36,6 +37,10 @@ type Task struct {
 	grace      time.Duration
 	stopSignal syscall.Signal
 	user       *syscall.Credential // nil: the worker's
+
+	// isSparing is set while terminateSparingLoaders runs.
+	spareLoaders bool
+	isSparing    atomic.Bool
 
 	// besides counts the programs that run beside the task.
 	besides sync.WaitGroup
@@ -146,9 +151,13 @@ func (t *Task) stop(outcome volleyv1.Outcome, reason string) {
 		t.killLocked()
 		return
 	}
-	if t.stopSignal != 0 {
+	switch {
+	case t.stopSignal != 0:
 		_ = syscall.Kill(t.pid, t.stopSignal)
-	} else {
+	case t.spareLoaders:
+		t.isSparing.Store(true)
+		go terminateSparingLoaders(t)
+	default:
 		_ = syscall.Kill(-t.pid, syscall.SIGTERM)
 	}
 	// A stopped process handles SIGTERM only after SIGCONT.
@@ -161,7 +170,7 @@ func (t *Task) stop(outcome volleyv1.Outcome, reason string) {
 
 func (t *Task) onGraceEnd() {
 	// Checked here, since on a busy machine Wait may see the first process exit only after the kill.
-	running := othersRun(t.pid)
+	running := t.isSparing.Load() || othersRun(t.pid)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.outlastedGrace = running
@@ -195,7 +204,7 @@ func (t *Task) awaitGroup() (killed bool) {
 		switch {
 		case !graceful:
 			return waited || outlasted
-		case !othersRun(t.pid):
+		case !t.isSparing.Load() && !othersRun(t.pid):
 			t.mu.Lock()
 			outlasted = t.outlastedGrace // the grace may have ended meanwhile
 			t.mu.Unlock()

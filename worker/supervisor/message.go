@@ -58,6 +58,7 @@ func (s *Spawn) toProto(m *supervisorv1.Spawn) {
 	m.TimeoutNs, m.GraceNs, m.MaxOutputBytes = int64(p.Timeout), int64(p.Grace), p.MaxOutput
 	m.SharedSandbox, m.SandboxSharers = p.Sharing.Name, uint32(p.Sharing.Tasks)
 	m.Container, m.StopSignal = containerToProto(p.Container), uint32(p.StopSignal)
+	m.SpareLoaders = p.SpareLoaders
 	packArgsAndEnv(m, p.Args, p.Env)
 }
 
@@ -76,7 +77,7 @@ func (s *Spawn) fromProto(m *supervisorv1.Spawn) error {
 			Timeout: time.Duration(m.GetTimeoutNs()), Grace: time.Duration(m.GetGraceNs()), MaxOutput: m.GetMaxOutputBytes(),
 			Sharing:   runner.Sharing{Name: m.GetSharedSandbox(), Tasks: int(m.GetSandboxSharers())},
 			Container: containerFromProto(m.GetContainer()), StopSignal: syscall.Signal(m.GetStopSignal()), NamedPipes: m.GetNamedPipes(),
-			StandbyKey: m.GetStandbyKey(), Owner: ownerFromProto(m.GetOwner()),
+			StandbyKey: m.GetStandbyKey(), SpareLoaders: m.GetSpareLoaders(), Owner: ownerFromProto(m.GetOwner()),
 		},
 	}
 	return nil

@@ -78,6 +78,9 @@ func dropNewDefaultsOf(spec *volleyv1.JobSpec, defaults []jobfile.EditionSetting
 			warnings = append(warnings, olderClusterWarning("metric.printed", "a metric that tasks only print needs metric.pattern"))
 		}
 	}
+	if isDefault("spareLoaders") {
+		spec.SpareLoaders = false
+	}
 	if spec.GetAutoLoginEnv() {
 		spec.AutoLoginEnv = false
 		spec.LoginEnv = strings.HasPrefix(spec.GetPlacement().GetPool(), builtin.RunPoolPrefix)

@@ -26,6 +26,7 @@ var table = []message{
 		{"timeout_from_queue", 10, nobody, public | incidental, ""},
 		{"silence_timeout_ms", 10, both, public, "silenceTimeout"},
 		{"grace_ms", 6, nobody, public, "grace"},
+		{"spare_loaders", 11, coordinator, public, "spareLoaders"}, // a default, which must not leave older workers idle
 		{"depends_on", 6, nobody, public | planned, "dependsOn"},
 		{"deferred", 8, coordinator, planned, "a job that takes the results of another"},
 		{"metric", 6, nobody, identity, "metric"},

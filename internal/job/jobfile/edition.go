@@ -30,6 +30,7 @@ var editionRows = append([]editionRow{
 	{"multiNode.shareFiles", "auto", canShareFiles, "the ranks share their files"},
 	{"metric.printed", "true", canReadPrinted, "the metric is found in what tasks print"},
 	{"errexit", "true", hasOwnScript, "the script stops at a command that fails"},
+	{"spareLoaders", "true", anyJob, "a stopped program can save while its data loaders live"},
 	{"submit.reuse", "true", anyJob, "volley submit reuses results"},
 	{"submit.start", "true", anyJob, "volley submit starts the job at once"},
 }, listWarningRows()...)

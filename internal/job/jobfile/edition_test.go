@@ -45,7 +45,7 @@ func TestEditionExpandsToOrdinarySettings(t *testing.T) {
 		var keys, set []string
 		for _, s := range file.doc.ofEdition {
 			set = append(set, s.Key+"="+s.Value)
-			if !strings.HasPrefix(s.Key, "warnings.") && !strings.HasPrefix(s.Key, "outputs.") {
+			if !strings.HasPrefix(s.Key, "warnings.") && !strings.HasPrefix(s.Key, "outputs.") && s.Key != "spareLoaders" {
 				keys = append(keys, s.Key)
 			}
 		}

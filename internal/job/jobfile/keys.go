@@ -181,6 +181,11 @@ var jobFields = []field[jobSpec]{
 		read: func(d *decoder, n *node, path string, s jobSpec) { s.GraceMs, _ = d.duration(n, path) },
 	},
 	{
+		key: "spareLoaders", typ: "true | false", def: "false", example: "spareLoaders: true",
+		doc:  "If a program handles SIGTERM, the workers of its PyTorch `DataLoader` get the signal only when it has ended, so that their death cannot interrupt its save. Linux only.",
+		read: func(d *decoder, n *node, path string, s jobSpec) { s.SpareLoaders = d.boolean(n, path) },
+	},
+	{
 		key: "maxOutput", typ: "size", def: "1GiB", doc: "Most that is kept of a task's stdout, and of its stderr. Of longer output the beginning and the end are kept, and the task runs on. At most 2GiB, and at most `--max-output` of the worker.", example: "maxOutput: 50MB",
 		read: func(d *decoder, n *node, path string, s jobSpec) {
 			var ok bool
