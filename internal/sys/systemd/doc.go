@@ -16,6 +16,7 @@
 // # Scopes
 //
 // [LeaveService] gives a process that outlives the main process of its service a unit of its own.
-// It and [Scope.CopyLimits] block until systemd has answered or their context ends, and keep no
+// [LeaveLogin] gives cgroups to a process that a user has started from a shell, as rootless Podman gets them.
+// Both and [Scope.CopyLimits] block until systemd has answered or their context ends, and keep no
 // connection. `make systemd-vm` runs them against a real systemd.
 package systemd

@@ -106,6 +106,28 @@ func (m *manager) callObject(ctx context.Context, result any, path dbus.ObjectPa
 	return nil
 }
 
+// startOwnScope moves this process into a new scope with delegated cgroups.
+func (m *manager) startOwnScope(ctx context.Context, name, description string, more ...property) error {
+	properties := append([]property{
+		newProperty("Description", description),
+		newProperty("PIDs", []uint32{uint32(os.Getpid())}),
+		// Also makes OOMPolicy=continue the default (systemd PR 25385), a setting that 249 refuses
+		// for scopes: there an OOM kill never stops one.
+		newProperty("Delegate", true),
+		newProperty("CollectMode", "inactive-or-failed"),
+		// Instead of DefaultTasksMax=. A limit among the other properties wins.
+		newProperty("TasksMax", infinity),
+	}, more...)
+	var noOtherUnits []struct {
+		Name       string
+		Properties []property
+	}
+	if err := m.call(ctx, nil, "StartTransientUnit", name, "fail", properties, noOtherUnits); err != nil {
+		return err
+	}
+	return m.awaitActive(ctx, name)
+}
+
 // awaitActive waits for the job that starts the unit.
 func (m *manager) awaitActive(ctx context.Context, name string) error {
 	var path dbus.ObjectPath

@@ -76,29 +76,13 @@ func (s *Scope) start(ctx context.Context, name string) error {
 	if err := killEarlierScopes(ctx, m, name); err != nil {
 		return err
 	}
-	properties := append([]property{
-		newProperty("Description", "Tasks of "+s.service.name),
-		newProperty("PIDs", []uint32{uint32(os.Getpid())}),
+	return m.startOwnScope(ctx, s.Name, "Tasks of "+s.service.name, append([]property{
 		{"Slice", settings["Slice"]},
-		// Also makes OOMPolicy=continue the default (systemd PR 25385), a setting that 249 refuses
-		// for scopes: there an OOM kill never stops one.
-		newProperty("Delegate", true),
 		// Units stop in the reverse order: at a shutdown the service has its time to end the
 		// processes here, and the scope has nothing to wait for after that.
 		newProperty("Before", []string{s.service.name}),
 		newProperty("KillSignal", int32(syscall.SIGKILL)),
-		newProperty("CollectMode", "inactive-or-failed"),
-		// Instead of DefaultTasksMax=. A limit of the service follows.
-		newProperty("TasksMax", infinity),
-	}, s.limits.changesFrom(nil)...)
-	var noOtherUnits []struct {
-		Name       string
-		Properties []property
-	}
-	if err := m.call(ctx, nil, "StartTransientUnit", s.Name, "fail", properties, noOtherUnits); err != nil {
-		return err
-	}
-	return m.awaitActive(ctx, s.Name)
+	}, s.limits.changesFrom(nil)...)...)
 }
 
 // killEarlierScopes kills the processes of all units NAME-NUMBER.scope.
@@ -156,24 +140,33 @@ type service struct{ name, socket string }
 func findService(root string) (service, bool) {
 	// A file that cannot be read counts as empty.
 	controllers, _ := os.ReadFile(filepath.Join(root, "sys/fs/cgroup/cgroup.controllers"))
-	cgroups, _ := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))
 	if !slices.Contains(strings.Fields(string(controllers)), "memory") {
 		return service{}, false
 	}
-	_, path, _ := strings.Cut("\n"+string(cgroups), "\n0::")
-	path, _, _ = strings.Cut(path, "\n")
 	s := service{socket: filepath.Join(root, "run/systemd/private")}
-	for part := range strings.SplitSeq(path, "/") {
+	for part := range strings.SplitSeq(readOwnCgroup(root), "/") {
 		if !strings.HasSuffix(part, ".service") && !strings.HasSuffix(part, ".scope") {
 			continue
 		}
 		// Units below user@UID.service belong to that user's manager.
 		if uid, ok := strings.CutPrefix(strings.TrimSuffix(s.name, ".service"), "user@"); ok {
-			s.socket = filepath.Join(root, "run/user", uid, "systemd/private")
+			s.socket = userSocket(root, uid)
 		}
 		// systemd puts "_" before a name that could be a file of the kernel, such as cpu.service.
 		s.name = strings.TrimPrefix(part, "_")
 	}
 	_, err := os.Stat(s.socket)
 	return s, err == nil && strings.HasSuffix(s.name, ".service")
+}
+
+// readOwnCgroup returns the path of this process in cgroup v2; empty: it has none.
+func readOwnCgroup(root string) string {
+	cgroups, _ := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))
+	_, path, _ := strings.Cut("\n"+string(cgroups), "\n0::")
+	path, _, _ = strings.Cut(path, "\n")
+	return path
+}
+
+func userSocket(root, uid string) string {
+	return filepath.Join(root, "run/user", uid, "systemd/private")
 }

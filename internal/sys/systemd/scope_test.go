@@ -156,8 +156,8 @@ func TestScope(t *testing.T) {
 	}
 	name := fmt.Sprintf("tasks-a-%d.scope", os.Getpid())
 	f.checkChanges(t, "KillUnit[tasks-a-7.scope all 9]", "StartTransientUnit["+name+" fail]",
-		"Description s Tasks of w.service", fmt.Sprintf("PIDs au [%d]", os.Getpid()), "Slice s batch.slice", "Delegate b true",
-		"Before as [w.service]", "KillSignal i 9", "CollectMode s inactive-or-failed", "TasksMax t 18446744073709551615",
+		"Description s Tasks of w.service", fmt.Sprintf("PIDs au [%d]", os.Getpid()), "Delegate b true", "CollectMode s inactive-or-failed",
+		"TasksMax t 18446744073709551615", "Slice s batch.slice", "Before as [w.service]", "KillSignal i 9",
 		"MemoryMax t 600", "DeviceAllow a(ss) [[/dev/nvidia0 rw]]", "IPAddressDeny a(iayu) [[2 [192 0 2 0] 24]]")
 
 	if err := scope.CopyLimits(t.Context()); err != nil {

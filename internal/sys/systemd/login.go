@@ -1,0 +1,194 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package systemd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	// loginScopePrefix begins the names of the scopes of LeaveLogin.
+	loginScopePrefix = "volley-login-"
+	// loginLeaf is the cgroup, in such a scope, of the processes that have no other.
+	loginLeaf = "main"
+)
+
+// placeKind says what a cgroup is to a user who has logged in.
+type placeKind uint8
+
+const (
+	// elsewhere is a service, a container, a job of Slurm, another user's login, or a task's cgroup. Whoever has put a
+	// process there wants to find and stop it there.
+	elsewhere placeKind = iota
+	// inSession is the scope of a login, as by ssh. It belongs to the machine's manager.
+	inSession
+	// inTerminal is a scope of the user's manager, as tmux and desktops make them.
+	inTerminal
+	// inLoginScope is where LeaveLogin has put this process, or the one that has started it.
+	inLoginScope
+)
+
+// place is where a process of a user is. Cgroups are paths from the top of the hierarchy.
+type place struct {
+	root   string // of the file system
+	uid    int
+	cgroup string
+}
+
+func findPlace(root string) place {
+	return place{root: root, uid: os.Geteuid(), cgroup: readOwnCgroup(root)}
+}
+
+func (p place) userSlice() string { return fmt.Sprintf("/user.slice/user-%d.slice", p.uid) }
+
+func (p place) userManager() string { return fmt.Sprintf("%s/user@%d.service", p.userSlice(), p.uid) }
+
+func (p place) dir(cgroup string) string { return filepath.Join(p.root, "sys/fs/cgroup", cgroup) }
+
+// readWords takes a file that cannot be read for empty.
+func (p place) readWords(cgroup, file string) []string {
+	text, _ := os.ReadFile(filepath.Join(p.dir(cgroup), file))
+	return strings.Fields(string(text))
+}
+
+func (p place) kind() placeKind {
+	parent, name := path.Dir(p.cgroup), path.Base(p.cgroup)
+	units, isOfManager := strings.CutPrefix(parent, p.userManager())
+	isInsideUnit := strings.Contains(units, ".service") || strings.Contains(units, ".scope")
+	switch {
+	case isOfManager && name == loginLeaf && strings.HasPrefix(path.Base(parent), loginScopePrefix):
+		return inLoginScope
+	case !strings.HasSuffix(name, ".scope"):
+		return elsewhere
+	case parent == p.userSlice() && strings.HasPrefix(name, "session-"):
+		return inSession
+	case isOfManager && !isInsideUnit:
+		return inTerminal
+	default:
+		return elsewhere
+	}
+}
+
+// checkMayLeave returns why the process must stay, or would gain nothing.
+func (p place) checkMayLeave() error {
+	if p.kind() == elsewhere {
+		return errors.New("this process is not in a login of its user")
+	}
+	if !slices.Contains(p.readWords(p.userManager(), "cgroup.controllers"), "memory") {
+		return errors.New("the user has no systemd that may limit memory")
+	}
+	for cgroup := p.cgroup; cgroup != p.userManager() && cgroup != p.userSlice(); cgroup = path.Dir(cgroup) {
+		for _, file := range []string{"memory.max", "memory.high", "cpu.max", "cpuset.cpus", "io.max"} {
+			if words := p.readWords(cgroup, file); len(words) > 0 && words[0] != "max" {
+				return fmt.Errorf("%s has a limit in %s, which this process must not escape", path.Base(cgroup), file)
+			}
+		}
+	}
+	return nil
+}
+
+// IsInTerminalScope reports whether this process is in a scope of its user's manager. From systemd 253 on, such a scope is
+// stopped when the kernel kills one of its processes for memory (OOMPolicy= in systemd.scope(5)).
+func IsInTerminalScope() bool { return findPlace("/").kind() == inTerminal }
+
+// LeaveLogin moves this process from its user's login or terminal into a delegated scope of that user's manager. It returns the
+// scope's directory, which has no processes of its own, so that cgroups can be made in it. What this process starts later
+// shares that scope, and so do its present descendants if it was in a terminal. The scope ends with its last process.
+//
+// It leaves no service, and no cgroup with a limit. A logout ends nothing that it would not have ended before: see holdSession.
+func LeaveLogin(ctx context.Context) (dir string, err error) { return leaveLogin(ctx, findPlace("/")) }
+
+func leaveLogin(ctx context.Context, from place) (dir string, err error) {
+	if from.kind() == inLoginScope {
+		return from.dir(path.Dir(from.cgroup)), nil
+	}
+	if err := from.checkMayLeave(); err != nil {
+		return "", err
+	}
+	if from.kind() == inSession {
+		holder, err := holdSession()
+		if err != nil {
+			return "", err
+		}
+		// Also after an error, since systemd may have made the scope all the same.
+		defer func() { holder.holdFor(findLoginScope(from.root)) }()
+	}
+	if err := startLoginScope(ctx, userSocket(from.root, strconv.Itoa(from.uid))); err != nil {
+		return "", fmt.Errorf("ask the user's systemd for a scope: %w", err)
+	}
+	if dir = findLoginScope(from.root); dir == "" {
+		return "", errors.New("the user's systemd has not moved this process to its scope")
+	}
+	return dir, gatherInLeaf(dir, from.dir(from.cgroup))
+}
+
+// findLoginScope returns the directory of the scope of LeaveLogin that this process is in; empty: it is in none.
+func findLoginScope(root string) string {
+	p := findPlace(root)
+	scope := strings.TrimSuffix(p.cgroup, "/"+loginLeaf)
+	if !strings.HasPrefix(path.Base(scope), loginScopePrefix) {
+		return ""
+	}
+	return p.dir(scope)
+}
+
+func startLoginScope(ctx context.Context, socket string) error {
+	m, err := dialManager(ctx, socket)
+	if err != nil {
+		return err
+	}
+	defer m.close()
+	// With the time, since a scope can outlast this process until its id is used again.
+	name := fmt.Sprintf("%s%d-%d.scope", loginScopePrefix, os.Getpid(), time.Now().Unix())
+	return m.startOwnScope(ctx, name, "Volley and its tasks")
+}
+
+// gatherInLeaf moves all processes of the scope into its leaf, and the descendants of this one from the cgroup that it has
+// left. It then gives the memory controller to the scope's children.
+func gatherInLeaf(scope, left string) (err error) {
+	leaf := filepath.Join(scope, loginLeaf)
+	if err := os.MkdirAll(leaf, 0o755); err != nil { //nolint:gosec // as the kernel's other cgroups
+		return err
+	}
+	const tries = 10 // they may fork meanwhile
+	for range tries {
+		// A process may have ended, and one in a session cannot be moved by its user.
+		moved := 0
+		for _, pid := range slices.Concat(listProcesses(scope), slices.DeleteFunc(listProcesses(left), isForeign)) {
+			if os.WriteFile(filepath.Join(leaf, "cgroup.procs"), []byte(pid), 0o600) == nil {
+				moved++
+			}
+		}
+		if moved == 0 {
+			break
+		}
+	}
+	return os.WriteFile(filepath.Join(scope, "cgroup.subtree_control"), []byte("+memory"), 0o600)
+}
+
+func listProcesses(dir string) []string {
+	text, _ := os.ReadFile(filepath.Join(dir, "cgroup.procs")) // empty if the cgroup is gone
+	return strings.Fields(string(text))
+}
+
+// isForeign reports whether a process does not descend from this one.
+func isForeign(pid string) bool {
+	for own := strconv.Itoa(os.Getpid()); pid != own; {
+		status, _ := os.ReadFile("/proc/" + pid + "/status") // empty for 0, the parent of the first process
+		_, rest, hasParent := strings.Cut(string(status), "\nPPid:\t")
+		if !hasParent {
+			return true
+		}
+		pid, _, _ = strings.Cut(rest, "\n")
+	}
+	return false
+}
