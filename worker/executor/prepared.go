@@ -26,6 +26,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/sbatch"
 	"github.com/volley-batch/volley/internal/job/shellenv"
 	"github.com/volley-batch/volley/internal/sys/hostcache"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/multinode"
@@ -546,11 +547,12 @@ func limitsOf(spec *volleyv1.JobSpec) runner.Limits {
 	if spec.GetBatchScript() != nil && memory > 0 {
 		memory += batchStepBytes * (1 + spec.GetResources().GetCpuMilli()/1000)
 	}
-	return runner.Limits{
-		CPUMilli:    spec.GetResources().GetCpuMilli(),
-		MemoryBytes: memory,
-		// AWS Batch demands a limit of every job, and its users choose it by what the job really uses. So it is with
-		// Slurm. RLIMIT_DATA would also count the stacks of threads.
-		SampleMemory: (awsid.RunsAsOnAws(spec) || spec.GetBatchScript() != nil) && spec.GetResources().GetMemoryBytes() > 0,
-	}
+	return runner.Limits{CPUMilli: spec.GetResources().GetCpuMilli(), MemoryBytes: memory, SampleMemory: memory > 0 && limitsMemorySum(spec)}
+}
+
+// limitsMemorySum says whether a task is killed for the sum of its processes even on a node without cgroups. AWS Batch and
+// Slurm do that. Other jobs may have succeeded there with a sum above their limit, so they must ask for it.
+func limitsMemorySum(spec *volleyv1.JobSpec) bool {
+	isError := finding.ActionFor(spec.GetWarningRules(), finding.MemorySumAboveLimit.New("", "")) == finding.Fail
+	return isError || awsid.RunsAsOnAws(spec) || spec.GetBatchScript() != nil
 }

@@ -167,7 +167,7 @@ func (c *cgroup1) start(s *Slot, spec *Spec) (pid int, err error) {
 		moved++
 	}
 	if err == nil {
-		pid, err = s.fork(spec, 0)
+		pid, err = s.fork(spec)
 	}
 	for _, base := range c.bases[:moved] {
 		if berr := files.write(filepath.Join(base, "tasks"), thread); berr != nil {

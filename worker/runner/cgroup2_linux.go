@@ -337,7 +337,7 @@ func (c *cgroup2) start(s *Slot, spec *Spec) (int, error) {
 	}
 	defer unix.Close(fd) //nolint:errcheck // a path descriptor holds no data
 	s.sys.UseCgroupFD, s.sys.CgroupFD = true, fd
-	pid, err := s.fork(spec, 0)
+	pid, err := s.fork(spec)
 	s.sys.UseCgroupFD, s.sys.CgroupFD = false, 0
 	return pid, err
 }

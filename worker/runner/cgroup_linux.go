@@ -3,6 +3,7 @@
 package runner
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -16,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/sys/systemd"
 )
 
 // findCgroups looks where the worker may make cgroups. Version 2 goes first;
@@ -36,12 +38,35 @@ func findCgroups(id string, companions []int, log *slog.Logger) (cgroups, error)
 	return chooseCgroups(kernelFiles{}, parseCgroupMounts(mountinfo, self), id, log, companions...)
 }
 
+// loginTimeout bounds the talk with the user's systemd, for which a task waits.
+const loginTimeout = 10 * time.Second
+
+// findLoginCgroups moves this process to a scope of its user's systemd, and makes cgroups there.
+func findLoginCgroups(id string) (cgroups, error) {
+	if !haveClone3() {
+		return nil, errNoClone3
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), loginTimeout)
+	defer cancel()
+	scope, err := systemd.LeaveLogin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	g, err := newCgroups2(kernelFiles{}, scope, id, slog.New(slog.DiscardHandler)) // it would warn of CPU limits, which are not set here
+	if err != nil {
+		return nil, err
+	}
+	return g, nil
+}
+
+var errNoClone3 = errors.New("cgroup2: clone3 is not available (Linux before 5.7 or a seccomp filter)")
+
 func chooseCgroups(files cgroupFiles, m cgroupMounts, id string, log *slog.Logger, companions ...int) (cgroups, error) {
 	err2 := errors.New("cgroup2: not mounted")
 	if m.v2 != "" {
 		var g cgroups
 		if !haveClone3() {
-			err2 = errors.New("cgroup2: clone3 is not available (Linux before 5.7 or a seccomp filter)")
+			err2 = errNoClone3
 		} else if g, err2 = newCgroups2(files, m.v2, id, log, companions...); err2 == nil {
 			return g, nil
 		}

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 func discard() *slog.Logger { return slog.New(slog.DiscardHandler) }
@@ -31,8 +33,8 @@ func enforced(t *testing.T, test func(*testing.T, *Runner)) {
 			t.Parallel()
 			r := newRunner(t, tt.opts)
 			t.Logf("limits are enforced by %s", r.Enforcement())
-			if tt.opts.NoCgroups && r.Enforcement() != "rlimit" {
-				t.Fatalf("enforcement %q without cgroups; want rlimit", r.Enforcement())
+			if tt.opts.NoCgroups && r.Enforcement() != "sampler" {
+				t.Fatalf("enforcement %q without cgroups; want sampler", r.Enforcement())
 			}
 			test(t, r)
 		})
@@ -43,17 +45,13 @@ func hasCgroups(r *Runner) bool { return r.groups != nil }
 
 func TestMemoryLimit(t *testing.T) {
 	enforced(t, func(t *testing.T, r *Runner) {
-		spec := eat(400)
+		spec := shell(keepFilling(400) + "; exit $?") // not the first process
 		spec.Limits.MemoryBytes = 128 << 20
 		got := r.Run(spec, nil)
-		want := Result{Outcome: outOfMem, ExitCode: 137, Signal: syscall.SIGKILL, Reason: ReasonOutOfMemory}
-		if !hasCgroups(r) {
-			// The allocation fails, which dd reports.
-			want = Result{Outcome: failed, ExitCode: 1}
+		if got.Outcome != outOfMem || got.Reason != ReasonOutOfMemory {
+			t.Errorf("400 MiB with a limit of 128: %+v", got)
 		}
-		if diff := cmp.Diff(want, got, measured); diff != "" {
-			t.Errorf("400 MiB with a limit of 128: result (-want +got):\n%s", diff)
-		}
+		wantMemoryFinding(t, got, finding.MemoryLimitExceeded, "128 MiB")
 		spec = eat(32)
 		spec.Limits.MemoryBytes = 128 << 20
 		if got := r.Run(spec, nil); got.Outcome != succeeded {
@@ -66,7 +64,7 @@ func TestMemoryLimit(t *testing.T) {
 func TestPeakAtMemoryLimit(t *testing.T) {
 	enforced(t, func(t *testing.T, r *Runner) {
 		if !hasCgroups(r) {
-			return // an rlimit does not count them
+			return // samples see only what is mapped
 		}
 		f, err := os.CreateTemp("/dev/shm", "volley-test")
 		if err != nil {
@@ -81,20 +79,12 @@ func TestPeakAtMemoryLimit(t *testing.T) {
 	})
 }
 
-// TestMemoryLimitOfGrandchild: the program that the limit kills is not the
-// task's first process.
-func TestMemoryLimitOfGrandchild(t *testing.T) {
+// TestTinyMemoryLimit: 64B was meant as 64GB.
+func TestTinyMemoryLimit(t *testing.T) {
 	enforced(t, func(t *testing.T, r *Runner) {
-		spec := shell(strings.Join(eat(400).Args, " ") + "; exit $?")
-		spec.Limits.MemoryBytes = 128 << 20
-		got := r.Run(spec, nil)
-		want := outOfMem
-		if !hasCgroups(r) {
-			want = failed
-		}
-		if got.Outcome != want || got.ExitCode == 0 {
-			t.Errorf("result %+v; want %v", got, want)
-		}
+		spec := shell(keepFilling(50))
+		spec.Limits.MemoryBytes = 64
+		wantMemoryFinding(t, r.Run(spec, nil), finding.MemoryLimitExceeded, "64 B")
 	})
 }
 

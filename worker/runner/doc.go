@@ -85,15 +85,15 @@
 // of the started process instead would let it allocate or fork outside first. A slot keeps the cgroup of a
 // tiny task for its next one (slotCgroup). New removes the empty cgroups of workers that were killed (scopeLocks).
 //
-// Where no cgroup is writable the first task with limits logs it once, memory limits become
-// RLIMIT_DATA of every process of the task, and CPU limits are not enforced.
-// RLIMIT_DATA is set while the program is stopped at its first instruction. It
-// counts private writable memory, so that an allocation beyond it fails
-// instead of the task being killed, and it holds per process. RLIMIT_AS would
-// also count what is only reserved, and stop every program that maps a large
-// address space up front (CUDA, Java, Go) at once. With Limits.SampleMemory no rlimit is set: the sampler
-// kills a task whose processes together use more, so it can be above its limit for a moment. It does so too
-// where the worker may not set the rlimit (isRlimitRefused).
+// A runner that was started from a login has no such cgroup, and does not limit CPU. For the first task with
+// Limits.SampleMemory it asks the user's systemd for a scope ([systemd.LeaveLogin]), and limits memory there. In a terminal's
+// scope it also asks once tasks have run for a second, so that the kernel's kill of one does not end all (leaveTerminal).
+//
+// All other memory limits are enforced by samples of the task's processes and their orphans (treeMemory), at least once a
+// second. So a task can be above its limit for a moment, and files in /dev/shm count only while they are mapped. With
+// Limits.SampleMemory the task is killed for the sum. Without it, it is killed for one process and warned of the sum: released
+// versions set RLIMIT_DATA for such tasks, and what has passed that limit passes this one. No rlimit is used, since those count
+// mapped weights and the stacks of threads.
 //
 // Device nodes are hidden by the devices controller of version 1, or by a program at the device hook of
 // the task's cgroup of version 2. A mount namespace with its own /dev instead would need one more for

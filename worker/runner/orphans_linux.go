@@ -102,6 +102,24 @@ func (o *orphans) retryEnd() {
 	}
 }
 
+// leftBy returns the orphans that are certain to be of the running task with that PID.
+func (o *orphans) leftBy(taskPID int) []int {
+	if o == nil {
+		return nil
+	}
+	nameOfTask := func(pid int) string {
+		env, _ := os.ReadFile(procPath(pid, "environ")) // empty if the process is gone
+		return taskNamedBy(strings.SplitSeq(string(env), "\x00"))
+	}
+	return slices.DeleteFunc(o.list(), func(pid int) bool {
+		if group, err := syscall.Getpgid(pid); err == nil && group == taskPID {
+			return false
+		}
+		name := nameOfTask(pid)
+		return name == "" || name != nameOfTask(taskPID)
+	})
+}
+
 // maxSpared leaves room for real orphans in the one page of children that list reads.
 const maxSpared = 400
 

@@ -13,3 +13,5 @@ func (*orphans) begin(*Task)    {}
 func (*orphans) end(*Task) bool { return true }
 func (*orphans) retryEnd()      {}
 func (*orphans) close()         {}
+
+func (*orphans) leftBy(int) []int { return nil }

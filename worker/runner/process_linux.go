@@ -13,8 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const haveRlimits = true
-
 func newSysProcAttr() syscall.SysProcAttr {
 	return syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
@@ -81,47 +79,9 @@ func onlyZombies(pgid int) bool {
 // othersRun reports whether the group has a live process besides its exited, unreaped leader.
 func othersRun(pgid int) bool { return !onlyZombies(pgid) }
 
-// forkWithRlimit starts the program stopped at its first instruction, sets
-// RLIMIT_DATA, and lets it go. Setting it after an ordinary start would leave a
-// moment in which the program could fork a child without it; setting it on
-// the worker before the fork would limit the worker.
-func forkWithRlimit(path string, args []string, attr *syscall.ProcAttr, dataBytes int64) (int, error) {
-	attr.Sys.Ptrace = true
-	pid, err := forkExec(path, args, attr)
-	attr.Sys.Ptrace = false
-	if errors.Is(err, syscall.EPERM) {
-		// Tracing is forbidden (Yama, seccomp): accept the short window without a limit.
-		if pid, err = forkExec(path, args, attr); err != nil {
-			return 0, err
-		}
-		return pid, limitOrKill(pid, dataBytes)
-	}
-	if err != nil {
-		return 0, err
-	}
-	var ws syscall.WaitStatus
-	for {
-		_, err = syscall.Wait4(pid, &ws, 0, nil)
-		if !errors.Is(err, syscall.EINTR) {
-			break
-		}
-	}
-	if err == nil && !ws.Stopped() {
-		// Killed before its first instruction and reaped by the wait above.
-		return 0, &StartError{Reason: "process was killed while it started"}
-	}
-	if err := limitOrKill(pid, dataBytes); err != nil {
-		return 0, err
-	}
-	if err := syscall.PtraceDetach(pid); err != nil {
-		killAndReap(pid)
-		return 0, os.NewSyscallError("ptrace detach", err)
-	}
-	return pid, nil
-}
-
 // isRlimitRefused reports whether this thread may not set RLIMIT_DATA for a process of user; nil: its own. Another user's
 // process, and a value above the hard limit, take CAP_SYS_RESOURCE (prlimit(2)), which root often lacks in a container.
+// Releases that limited memory by that rlimit have limited the sum for such a task, and its job may rely on that.
 func isRlimitRefused(user *syscall.Credential, dataBytes int64) bool {
 	var sets [2]unix.CapUserData
 	err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0])
@@ -134,15 +94,6 @@ func isRlimitRefused(user *syscall.Credential, dataBytes int64) bool {
 	var own unix.Rlimit
 	err = unix.Getrlimit(unix.RLIMIT_DATA, &own)
 	return err == nil && uint64(dataBytes) > own.Max
-}
-
-func limitOrKill(pid int, dataBytes int64) error {
-	limit := unix.Rlimit{Cur: uint64(dataBytes), Max: uint64(dataBytes)}
-	if err := unix.Prlimit(pid, unix.RLIMIT_DATA, &limit, nil); err != nil {
-		killAndReap(pid)
-		return os.NewSyscallError("prlimit", err)
-	}
-	return nil
 }
 
 // killAndReap ends a process that was started and must not run.

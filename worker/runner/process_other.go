@@ -14,10 +14,6 @@ import (
 	"time"
 )
 
-// There is no prlimit here, and limits set before the fork would hold for the
-// worker too.
-const haveRlimits = false
-
 func isRlimitRefused(*syscall.Credential, int64) bool { return false }
 
 func newSysProcAttr() syscall.SysProcAttr { return syscall.SysProcAttr{Setpgid: true} }
@@ -35,7 +31,7 @@ const sampleMemory = false
 
 func treePeak(int) int64 { return 0 }
 
-func treeMemory(int, int64) int64 { return 0 }
+func treeMemory([]int, int64) memorySample { return memorySample{} }
 
 func hasExecuted(int) bool { return true }
 
@@ -48,15 +44,13 @@ func onlyZombies(int) bool { return false }
 // othersRun cannot be determined here, so a script's children get no grace period of their own.
 func othersRun(int) bool { return false }
 
-func forkWithRlimit(string, []string, *syscall.ProcAttr, int64) (int, error) {
-	return 0, errors.ErrUnsupported
-}
-
 func awaitExitOfOther(int) error { return errors.ErrUnsupported }
 
 func findCgroups(string, []int, *slog.Logger) (cgroups, error) {
 	return nil, fmt.Errorf("%w: this system has none", errNoCgroups)
 }
+
+func findLoginCgroups(string) (cgroups, error) { return nil, errors.ErrUnsupported }
 
 const canKillStrays = false
 

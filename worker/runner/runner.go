@@ -48,11 +48,11 @@ func (o *Options) Validate() error {
 
 // Runner runs tasks. Its methods may be called concurrently.
 type Runner struct {
-	log     *slog.Logger
-	null    *os.File
-	nullFD  int
-	groups  cgroups // nil: none writable
-	rlimits bool    // memory limits by rlimit can be set
+	log    *slog.Logger
+	null   *os.File
+	nullFD int
+	groups cgroups     // nil: none writable
+	login  *loginScope // nil: it has groups, or may have none
 
 	// noGroups is why cgroups are unusable. It is logged at the first task with limits, since most
 	// tasks have none.
@@ -88,7 +88,7 @@ func New(opts Options) (*Runner, error) {
 	}
 	id := opts.ID
 	if id == "" {
-		id = fmt.Sprintf("pid-%d-%d", os.Getpid(), unnamed.Add(1))
+		id = unnamedID()
 	}
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
@@ -99,7 +99,7 @@ func New(opts Options) (*Runner, error) {
 	if err := raiseLockedMemory(); err != nil {
 		log.Warn("cannot raise the limit of locked memory for tasks", "error", err)
 	}
-	r := &Runner{log: log, null: null, nullFD: int(null.Fd()), rlimits: haveRlimits, ignored: make(chan os.Signal, 1), sampler: newMemorySampler(), orphans: adoptOrphans()}
+	r := &Runner{log: log, null: null, nullFD: int(null.Fd()), ignored: make(chan os.Signal, 1), sampler: newMemorySampler(), orphans: adoptOrphans()}
 	// A worker under nohup ignores SIGHUP, one in the background of a script ignores SIGINT, and tasks
 	// would inherit that. A handler is not inherited, and with a channel that nobody reads it has the
 	// same effect for the worker.
@@ -112,25 +112,32 @@ func New(opts Options) (*Runner, error) {
 		groups, err := findCgroups(id, opts.Companions, log)
 		if err != nil {
 			r.noGroups = err
+			r.login = &loginScope{id: id, log: log}
 		} else {
 			r.groups = groups
 			log.Debug("cgroups usable", "kind", groups.kind())
 		}
 	}
 	if sampleMemory {
-		r.wg.Go(func() { r.sampler.run(r.orphans) })
+		r.wg.Go(func() { r.sampler.run(r.eachSecondOfTasks) })
 	}
 	return r, nil
 }
 
-// Enforcement names the mechanism that enforces memory and CPU limits: "cgroup2", "cgroup1", "rlimit"
-// or "none".
+// eachSecondOfTasks is called by the sampler.
+func (r *Runner) eachSecondOfTasks() {
+	r.orphans.retryEnd()
+	r.login.leaveTerminal()
+}
+
+// Enforcement names the mechanism that enforces memory and CPU limits: "cgroup2", "cgroup1", "sampler" (of
+// memory alone) or "none".
 func (r *Runner) Enforcement() string {
 	switch {
 	case r.groups != nil:
 		return r.groups.kind()
-	case r.rlimits:
-		return "rlimit"
+	case sampleMemory:
+		return "sampler"
 	default:
 		return "none"
 	}
@@ -195,8 +202,8 @@ func (r *Runner) NoCgroups() error { return r.noGroups }
 
 // WarnNoCgroups logs what becomes of the limits of tasks without cgroups.
 func WarnNoCgroups(log *slog.Logger, reason string) {
-	log.Warn("cgroups are not usable: memory limits become RLIMIT_DATA of each process, which also counts the stacks of threads (jobs of AWS Batch, and tasks for which the worker may not set it, are sampled instead); cpu limits are not enforced",
-		"reason", reason, "memory_enforced", haveRlimits)
+	log.Warn("cgroups are not usable: memory is limited in a scope of the user's systemd or by samples; cpu limits are not enforced",
+		"reason", reason, "memory_enforced", sampleMemory)
 }
 
 // Close frees what the runner holds, once its slots are closed and its runs
@@ -216,7 +223,7 @@ func (r *Runner) Close() error {
 	close(r.sampler.stop)
 	r.wg.Wait()
 	r.orphans.close()
-	var err error
+	err := r.login.close()
 	if r.groups != nil {
 		err = r.groups.close()
 	}
@@ -229,6 +236,8 @@ func (r *Runner) Close() error {
 
 // unnamed numbers the runners of this process that have no ID.
 var unnamed atomic.Uint64
+
+func unnamedID() string { return fmt.Sprintf("pid-%d-%d", os.Getpid(), unnamed.Add(1)) }
 
 type runRequest struct {
 	spec    *Spec

@@ -60,11 +60,8 @@ func (m *memorySampler) taskStarted() {
 	}
 }
 
-// orphanCheckEvery is how often orphans are looked for while tasks run.
-const orphanCheckEvery = time.Second
-
-// run samples until stop is closed.
-func (m *memorySampler) run(o *orphans) {
+// run samples until stop is closed. It calls eachSecond while tasks run.
+func (m *memorySampler) run(eachSecond func()) {
 	timer := time.NewTimer(firstSample)
 	defer timer.Stop()
 	var tasks []*Task
@@ -93,9 +90,9 @@ func (m *memorySampler) run(o *orphans) {
 		for _, t := range tasks {
 			t.sampleMemory(now)
 		}
-		if now.Sub(looked) >= orphanCheckEvery {
+		if now.Sub(looked) >= time.Second {
 			looked = now
-			o.retryEnd()
+			eachSecond()
 		}
 		if idle++; len(tasks) > 0 {
 			idle = 0

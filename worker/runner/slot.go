@@ -132,6 +132,7 @@ func (s *Slot) start(spec *Spec, sharer Sharer) (*Task, error) {
 	s.attr.Dir = spec.Dir
 	s.attr.Env = spec.Env
 	t := &Task{grace: spec.Grace, stopSignal: spec.StopSignal, spareLoaders: spec.SpareLoaders, orphans: s.r.orphans, sharer: sharer}
+	t.memoryLimit = spec.Limits.MemoryBytes
 	if t.grace == 0 {
 		t.grace = DefaultGrace
 	}
@@ -181,10 +182,13 @@ func (s *Slot) start(spec *Spec, sharer Sharer) (*Task, error) {
 	case limits == (Limits{}):
 		t.startedAt = time.Now()
 		s.plain = !spec.Host && sharer == nil
-		t.pid, err = s.fork(spec, 0)
+		t.pid, err = s.fork(spec)
 		s.plain = false
 	default:
 		err = s.startLimited(t, spec, limits)
+	}
+	if t.group == nil && limits.MemoryBytes > 0 {
+		t.guard = memoryGuard{limit: limits.MemoryBytes, limitsSum: limits.SampleMemory || isRlimitRefused(t.user, limits.MemoryBytes)}
 	}
 	t.standby.closeTaskEnd()
 	err = explainClosedDir(spec, t.user, err) // while the thread sees the files as the task does
@@ -269,48 +273,52 @@ func (s *Slot) leave(spec *Spec) {
 	}
 }
 
-// fork starts the process, with dataLimit bytes as its RLIMIT_DATA unless that is 0.
-func (s *Slot) fork(spec *Spec, dataLimit int64) (int, error) {
-	switch {
-	case s.starter != nil:
-		pid, err := s.starter.Start(&Program{Path: spec.Path, Args: spec.Args, Attr: &s.attr, DataLimit: dataLimit, Beside: s.beside, Plain: s.plain})
-		if err != nil {
-			// As a StartError, it is not explained again with the files of the node.
-			return 0, &StartError{Reason: err.Error(), Err: err}
-		}
-		return pid, nil
-	case dataLimit > 0:
-		return forkWithRlimit(spec.Path, spec.Args, &s.attr, dataLimit)
-	default:
+func (s *Slot) fork(spec *Spec) (int, error) {
+	if s.starter == nil {
 		return forkExec(spec.Path, spec.Args, &s.attr)
 	}
+	pid, err := s.starter.Start(&Program{Path: spec.Path, Args: spec.Args, Attr: &s.attr, Beside: s.beside, Plain: s.plain})
+	if err != nil {
+		// As a StartError, it is not explained again with the files of the node.
+		return 0, &StartError{Reason: err.Error(), Err: err}
+	}
+	return pid, nil
 }
 
-func (s *Slot) startLimited(t *Task, spec *Spec, limits Limits) error {
-	if s.r.groups != nil {
-		g, err := s.cgroup.reuseOrCreate(s.r.groups, limits)
-		if err != nil {
-			return &StartError{Reason: "cgroup for the task's limits: " + err.Error(), Err: err}
-		}
-		t.group, t.groupOwner = g, &s.cgroup
-		t.startedAt = time.Now()
-		t.pid, err = g.start(s, spec)
-		if err != nil {
-			g.remove()
-		}
-		return err
+func (s *Slot) startLimited(t *Task, spec *Spec, limits Limits) (err error) {
+	groups := s.r.groups
+	if groups == nil {
+		s.r.warnNoGroups(limits)
 	}
-	s.r.warnNoGroups(limits)
+	if groups == nil && limits.SampleMemory && limits.MemoryBytes > 0 {
+		groups = s.r.login.cgroups()
+		// Without a limit of CPU, so that `memory` does not change a task's speed.
+		limits = Limits{MemoryBytes: limits.MemoryBytes, SampleMemory: true}
+	}
+	if groups != nil {
+		return s.startInCgroup(t, spec, groups, limits)
+	}
 	t.startedAt = time.Now()
-	var err error
-	switch {
-	case limits.SampleMemory || isRlimitRefused(t.user, limits.MemoryBytes):
-		t.guard.limit = limits.MemoryBytes
-		t.pid, err = s.fork(spec, 0)
-	case s.r.rlimits:
-		t.pid, err = s.fork(spec, limits.MemoryBytes)
-	default:
-		t.pid, err = s.fork(spec, 0)
+	t.pid, err = s.fork(spec)
+	return err
+}
+
+// minCgroupBytes is the lowest limit of a cgroup. With less the kernel cannot make the process, and blames the machine's memory
+// or files. In version 1 the forking thread could not even leave the cgroup.
+const minCgroupBytes = 4 << 20
+
+func (s *Slot) startInCgroup(t *Task, spec *Spec, groups cgroups, limits Limits) error {
+	if limits.MemoryBytes > 0 {
+		limits.MemoryBytes = max(limits.MemoryBytes, minCgroupBytes)
+	}
+	g, err := s.cgroup.reuseOrCreate(groups, limits)
+	if err != nil {
+		return &StartError{Reason: "cgroup for the task's limits: " + err.Error(), Err: err}
+	}
+	t.group, t.groupOwner = g, &s.cgroup
+	t.startedAt = time.Now()
+	if t.pid, err = g.start(s, spec); err != nil {
+		g.remove()
 	}
 	return err
 }
@@ -403,7 +411,7 @@ func (s *Slot) forkBeside(of *Task, spec *Spec) (t *Task, err error) {
 	if of.group != nil {
 		t.pid, err = of.group.start(s, spec)
 	} else {
-		t.pid, err = s.fork(spec, 0)
+		t.pid, err = s.fork(spec)
 	}
 	if err != nil {
 		return nil, startError(spec, err)

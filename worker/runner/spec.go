@@ -34,11 +34,10 @@ const ReasonLeftRunning = "processes that it left running were killed; if they h
 type Limits struct {
 	// CPUMilli is CPU time per time, in thousandths of a CPU.
 	CPUMilli int64
-	// MemoryBytes bounds the memory of all processes of the task together,
-	// page cache included; beyond it the task is killed.
+	// MemoryBytes bounds the memory that the processes of the task hold together; beyond it the task is killed.
 	MemoryBytes int64
-	// SampleMemory enforces MemoryBytes, where there are no cgroups, by what the task is seen to use
-	// instead of by RLIMIT_DATA.
+	// SampleMemory holds their sum to MemoryBytes also where the runner has no cgroups of its own. Without it,
+	// the task is killed there only if one process is above the limit, and the sum is a warning.
 	SampleMemory bool
 	// Group requests a cgroup even without limits, so that all the task's processes can be killed.
 	Group bool

@@ -64,6 +64,22 @@ func TestStandby(t *testing.T) {
 	for _, limits := range []Limits{{}, {MemoryBytes: 256 << 20}} {
 		t.Run(fmt.Sprint("memory=", limits.MemoryBytes), func(t *testing.T) { testStandby(t, string(python), limits) })
 	}
+	t.Run("sampled", func(t *testing.T) { testSampledStandby(t, string(python)) })
+}
+
+// testSampledStandby: a task that was forked from an earlier one has the limit too.
+func testSampledStandby(t *testing.T, python string) {
+	standbyIdle = time.Hour
+	slot := newRunner(t, Options{NoCgroups: true}).NewSlot()
+	defer slot.Close()
+	spec := Spec{Path: python, Args: []string{python, "-S", "-c", standbyProgram}, Dir: t.TempDir(), Limits: Limits{MemoryBytes: 64 << 20}, StandbyKey: "1"}
+	spec.Env = []string{"VOLLEY_INDEX=1", "VOLLEY_CODE=pass"}
+	slot.Run(&spec, nil)
+	standby, pid := slot.standby.pid, 0
+	spec.Env = []string{"VOLLEY_INDEX=2", "VOLLEY_CODE=held = b'x' * (100 << 20); signal.pause()"}
+	if res := slot.Run(&spec, func(task *Task) { pid = task.PID() }); res.Outcome != outOfMem || pid != standby {
+		t.Errorf("process %d, where the standby was %d: %+v", pid, standby, res)
+	}
 }
 
 func testStandby(t *testing.T, python string, limits Limits) {

@@ -32,11 +32,12 @@ type Task struct {
 	holdsCPU   bool     // the thread of its slot does: see cpuHold
 	startedAt  time.Time
 	// clock measures the timeout, from clockStart.
-	clock      *clock.Pausable
-	clockStart time.Time
-	grace      time.Duration
-	stopSignal syscall.Signal
-	user       *syscall.Credential // nil: the worker's
+	clock       *clock.Pausable
+	clockStart  time.Time
+	grace       time.Duration
+	stopSignal  syscall.Signal
+	user        *syscall.Credential // nil: the worker's
+	memoryLimit int64               // bytes; 0: none
 
 	// isSparing is set while terminateSparingLoaders runs.
 	spareLoaders bool
@@ -312,6 +313,9 @@ func (t *Task) wait() Result {
 	case leftRunning && res.Reason == "":
 		res.addRemark(finding.ProcessesLeftRunning.New("", "processes that it left running were killed"))
 	}
+	if f := describeMemoryExcess(&res, t.memoryLimit, t.guard.sumWasAbove()); f != nil {
+		res.addFinding(f) // not in the reason, which retry rules match
+	}
 	if remark != "" && res.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED {
 		res.addRemark(finding.WrittenFilesDiscarded.NewWithRemedy("image", remark, ""))
 	}
@@ -372,14 +376,15 @@ func (t *Task) sampleMemory(now time.Time) {
 // enforceMemoryLimit kills the task if it uses more than its guard allows. It is called under t.mu.
 func (t *Task) enforceMemoryLimit() {
 	began := time.Now()
-	used := treeMemory(t.pid, t.guard.limit)
-	if !t.guard.record(used, began, time.Now()) {
+	used := treeMemory(append(t.orphans.leftBy(t.pid), t.pid), t.guard.exactAbove())
+	mustKill := t.guard.record(used, began, time.Now())
+	t.sampledPeak = max(t.sampledPeak, t.guard.peakAbove)
+	if !mustKill {
 		return
 	}
 	if t.stopOutcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED {
 		t.stopOutcome, t.stopReason = volleyv1.Outcome_OUTCOME_OUT_OF_MEMORY, ReasonOutOfMemory
 	}
-	t.sampledPeak = max(t.sampledPeak, used)
 	t.killLocked()
 }
 

@@ -13,31 +13,33 @@ import (
 // maxGuardedProcesses bounds the processes of a task whose memory is added up.
 const maxGuardedProcesses = 4096
 
-// treeMemory returns the bytes that a process and its descendants use and that the kernel cannot drop: anonymous
-// and shared memory. Up to exactAbove, pages that several of them share may count for each, which is cheaper
-// to read. Processes whose parent has ended are not seen.
-func treeMemory(pid int, exactAbove int64) (sum int64) {
+// treeMemory samples processes and their descendants. It counts what the kernel cannot drop: anonymous and shared
+// memory, and what is swapped out. Up to a sum of exactAbove bytes, pages that several processes share may count for each,
+// which is cheaper to read.
+func treeMemory(pids []int, exactAbove int64) (used memorySample) {
 	var buf [8192]byte
-	pids, resident := []int{pid}, []int64(nil)
+	var resident []int64
 	for n := 0; n < len(pids) && n < maxGuardedProcesses; n++ {
 		status := readProc(procPath(pids[n], "status"), buf[:])
-		own := (procNumber(status, "RssAnon") + procNumber(status, "RssShmem")) << 10
-		resident, sum = append(resident, own), sum+own
+		anonymous := (procNumber(status, "RssAnon") + procNumber(status, "VmSwap")) << 10
+		own := anonymous + procNumber(status, "RssShmem")<<10
+		resident = append(resident, own)
+		used = memorySample{sum: used.sum + own, largest: max(used.largest, anonymous)}
 		pids = appendChildren(pids, pids[n], procNumber(status, "Threads") > 1)
 	}
-	if sum <= exactAbove {
-		return sum
+	if used.sum <= exactAbove {
+		return used
 	}
-	sum = 0
+	used.sum = 0
 	for n, own := range resident {
 		// Linux before 5.3 lacks these lines, and a process that is not dumpable hides them.
 		if rollup := readProc(procPath(pids[n], "smaps_rollup"), buf[:]); bytes.Contains(rollup, []byte("\nPss_Anon:")) {
-			sum += (procNumber(rollup, "Pss_Anon") + procNumber(rollup, "Pss_Shmem")) << 10
+			used.sum += (procNumber(rollup, "Pss_Anon") + procNumber(rollup, "Pss_Shmem") + procNumber(rollup, "SwapPss")) << 10
 		} else if own > 0 && procNumber(readProc(procPath(pids[n], "status"), buf[:]), "RssAnon") > 0 { // it has not ended since
-			sum += own
+			used.sum += own
 		}
 	}
-	return sum
+	return used
 }
 
 // appendChildren appends the children of a process that have memory of their own.

@@ -434,18 +434,6 @@ func TestImageRanks(t *testing.T) {
 	})
 }
 
-// TestImageMemoryLimit: without cgroups the limit is set before the program runs, also under a helper.
-func TestImageMemoryLimit(t *testing.T) {
-	w := newWorker(t, User{None: true}) // for another user it takes CAP_SYS_RESOURCE
-	c, s := w.image(t), w.slot(t, 0)
-	for _, c.User = range []string{"", "app"} {
-		c.Key += c.User
-		task := shell(c, "ulimit -d")
-		task.limits.MemoryBytes = 64 << 20
-		s.prints(t, task, "65536")
-	}
-}
-
 // TestImageEscapes: see TestEscapes for what is tried without an image too.
 func TestImageEscapes(t *testing.T) {
 	w := newWorker(t, User{})

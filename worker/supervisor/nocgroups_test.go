@@ -25,7 +25,7 @@ func TestAgentLogsMissingCgroups(t *testing.T) {
 		if reason != nil {
 			want = 1
 		}
-		if strings.Count(log.String(), "RLIMIT_DATA") != want || strings.Count(log.String(), "reason=read-only") != want {
+		if strings.Count(log.String(), "cgroups are not usable") != want || strings.Count(log.String(), "reason=read-only") != want {
 			t.Errorf("reason %v: logged %q", reason, &log)
 		}
 	}

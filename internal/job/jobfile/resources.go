@@ -28,7 +28,7 @@ var resourceFields = []field[*volleyv1.Resources]{
 		read: func(d *decoder, n *node, path string, r *volleyv1.Resources) { r.CpuMilli, _ = d.cpu(n, path) },
 	},
 	{
-		key: "memory", typ: "size", def: "no limit", doc: "Memory; a task that takes more is killed. Without cgroups, allocations fail instead, per process, and thread stacks count. A worker that may not set that limit samples the memory, and kills a task that is above it.", example: "memory: 512MiB",
+		key: "memory", typ: "size", def: "no limit", doc: "Memory that the processes of a task hold together; a task that takes more is killed. Mapped files and address space that is only reserved do not count.", example: "memory: 512MiB",
 		read: func(d *decoder, n *node, path string, r *volleyv1.Resources) { r.MemoryBytes, _ = d.size(n, path) },
 	},
 	{

@@ -43,6 +43,23 @@ var (
 		Severity: Critical,
 		Meaning:  "A node's disk was full when a task ended, so its files may be incomplete or deleted. Free some space there, and run the task again.",
 	})
+	// MemoryLimitExceeded has the value limit_bytes.
+	MemoryLimitExceeded = define(topicRunning, &Kind{
+		Name:           "memory-limit-exceeded",
+		Severity:       Warning,
+		Meaning:        "A task was killed because it held more than `resources.memory`.",
+		Remedy:         "raise `resources.memory`, or use less",
+		FunctionRemedy: "raise memory=, or use less",
+	})
+	// MemorySumAboveLimit has the value limit_bytes. Where it is an error, the worker kills the task.
+	MemorySumAboveLimit = define(topicRunning, &Kind{
+		Name:           "memory-sum-above-limit",
+		Severity:       Critical,
+		Meaning:        "On a node without cgroups, the processes of a task have together held more than `resources.memory`. If this is an error, the task is killed.",
+		Remedy:         "raise `resources.memory`, or start fewer processes",
+		FunctionRemedy: "raise memory=, or start fewer processes",
+		Edition2027:    Fail,
+	})
 	DiskLimitExceeded = define(topicRunning, &Kind{
 		Name:     "disk-limit-exceeded",
 		Severity: Warning,
