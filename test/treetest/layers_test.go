@@ -474,7 +474,7 @@ var layers = []layer{
 		folder: "cmd/internal/doctor",
 		allow: []string{
 			"proto", "internal", "client", "sharding",
-			"coordinator/blob", "coordinator/journal", "coordinator/state", "worker/spool", "worker/output", "worker/gpu",
+			"coordinator/blob", "coordinator/journal", "coordinator/state", "worker/spool", "worker/output", "worker/gpu", "worker/runner",
 		},
 		tests:  []string{"embedded"},
 		reason: "it reads what the servers have written with the code that wrote it, without the servers",

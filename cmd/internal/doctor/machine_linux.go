@@ -7,8 +7,6 @@ import (
 	"bytes"
 	"fmt"
 	"os"
-	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -17,6 +15,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/worker/runner"
 )
 
 func checkSystem(r *Report) {
@@ -26,9 +25,7 @@ func checkSystem(r *Report) {
 	if _, err := os.Stat("/dev/infiniband"); err == nil && unix.Getrlimit(unix.RLIMIT_MEMLOCK, &locked) == nil {
 		checkLockedMemory(r, locked.Max)
 	}
-	mounts, _ := os.ReadFile("/proc/self/mountinfo")
-	self, _ := os.ReadFile("/proc/self/cgroup")
-	checkCgroups(r, mounts, self)
+	checkCgroups(r, runner.ProbeLimits())
 	checkKernel(r)
 }
 
@@ -73,84 +70,18 @@ func checkProcessLimit(r *Report) {
 	r.ok("processes", "", "the limit is high enough")
 }
 
-// checkCgroups checks whether a worker in this process's cgroup could limit its tasks.
-func checkCgroups(r *Report, mountinfo, self []byte) {
-	base := cgroup2(mountinfo, self)
-	const remedy = "start workers as a systemd service with Delegate=yes; without cgroups, memory and cpu of tasks are not limited"
-	if base == "" {
-		if old := cgroup1(mountinfo, self); old != "" && unix.Access(old, unix.W_OK) == nil {
-			r.ok("cgroup", old, "version 1, writable, with memory")
-			return
-		}
-		r.warn("cgroup", finding.TaskIsolationLimited.NewWithRemedy("", "version 2 is not mounted, and no writable version 1", remedy))
-		return
-	}
-	b, err := os.ReadFile(filepath.Join(base, "cgroup.controllers"))
-	if err != nil {
-		r.warn("cgroup", finding.TaskIsolationLimited.NewWithRemedy(base, fmt.Sprintf("version 2, %v", err), remedy))
-		return
-	}
-	have := strings.Fields(string(b))
-	var missing []string
-	for _, c := range []string{"memory", "cpu", "pids"} {
-		if !slices.Contains(have, c) {
-			missing = append(missing, c)
-		}
-	}
-	old := cgroup1(mountinfo, self)
+// checkCgroups says how a worker that is started from here limits its tasks.
+func checkCgroups(r *Report, p runner.Probe) {
 	switch {
-	case len(missing) > 0 && old != "" && unix.Access(old, unix.W_OK) == nil:
-		r.ok("cgroup", old, "version 1, writable, with memory")
-	case len(missing) > 0:
-		r.warn("cgroup", finding.TaskIsolationLimited.NewWithRemedy(base, fmt.Sprintf("version 2 without %s", strings.Join(missing, ", ")), remedy))
-	case unix.Access(base, unix.W_OK) != nil:
-		r.warn("cgroup", finding.TaskIsolationLimited.NewWithRemedy(base, "version 2, not writable from here", remedy))
+	case p.InLoginScope:
+		r.ok("cgroup", "", "version 2, in a scope of your systemd: memory of tasks is limited, cpu is not")
+	case p.Cgroups != "":
+		r.ok("cgroup", "", "version %s, writable, with memory", strings.TrimPrefix(p.Cgroups, "cgroup"))
 	default:
-		r.ok("cgroup", base, "version 2, writable, with %s", strings.Join(have, " "))
+		r.warn("cgroup", finding.TaskIsolationLimited.NewWithRemedy("",
+			fmt.Sprintf("memory of tasks is only sampled, and cpu is not limited: %v; %v", p.NoLoginScope, p.NoCgroups),
+			"start workers as a systemd service with Delegate=yes"))
 	}
-}
-
-// cgroup2 returns this process's directory in the unified hierarchy, or is empty if there is none.
-func cgroup2(mountinfo, self []byte) string {
-	mount := ""
-	for s := bufio.NewScanner(bytes.NewReader(mountinfo)); s.Scan(); {
-		left, right, _ := strings.Cut(s.Text(), " - ")
-		if f := strings.Fields(left); strings.HasPrefix(right, "cgroup2 ") && len(f) >= 5 {
-			mount = f[4]
-		}
-	}
-	if mount == "" {
-		return ""
-	}
-	for s := bufio.NewScanner(bytes.NewReader(self)); s.Scan(); {
-		if path, ok := strings.CutPrefix(s.Text(), "0::"); ok {
-			return filepath.Join(mount, path)
-		}
-	}
-	return ""
-}
-
-// cgroup1 returns this process's directory in the version 1 memory hierarchy, or is empty if there
-// is none. Workers use it if version 2 lacks the memory controller.
-func cgroup1(mountinfo, self []byte) string {
-	mount := ""
-	for s := bufio.NewScanner(bytes.NewReader(mountinfo)); s.Scan(); {
-		left, right, _ := strings.Cut(s.Text(), " - ")
-		f, options := strings.Fields(left), strings.Fields(right)
-		if len(f) >= 5 && len(options) == 3 && options[0] == "cgroup" && slices.Contains(strings.Split(options[2], ","), "memory") {
-			mount = f[4]
-		}
-	}
-	if mount == "" {
-		return ""
-	}
-	for s := bufio.NewScanner(bytes.NewReader(self)); s.Scan(); {
-		f := strings.SplitN(s.Text(), ":", 3)
-		if len(f) == 3 && slices.Contains(strings.Split(f[1], ","), "memory") {
-			return filepath.Join(mount, f[2])
-		}
-	}
-	return ""
 }
 
 // checkKernel checks the kernel features that isolate tasks from the worker and from each other.

@@ -3,11 +3,13 @@
 package doctor
 
 import (
+	"errors"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/worker/runner"
 )
 
 func TestCgroupDirectory(t *testing.T) {
@@ -60,9 +62,14 @@ func TestLockedMemory(t *testing.T) {
 	expect(t, unlimited, OK, "locked memory", "unlimited")
 }
 
-func TestNoCgroups(t *testing.T) {
+func TestCgroups(t *testing.T) {
 	t.Parallel()
-	var r Report
-	checkCgroups(&r, nil, nil)
-	wantKind(t, r, finding.TaskIsolationLimited)
+	var own, login, none Report
+	checkCgroups(&own, runner.Probe{Cgroups: "cgroup1"})
+	expect(t, own, OK, "cgroup", "version 1, writable")
+	checkCgroups(&login, runner.Probe{Cgroups: "cgroup2", InLoginScope: true})
+	expect(t, login, OK, "cgroup", "scope of your systemd")
+	checkCgroups(&none, runner.Probe{NoCgroups: errors.New("shared with a shell"), NoLoginScope: errors.New("no systemd")})
+	expect(t, none, Warn, "cgroup", "only sampled, and cpu is not limited: no systemd; shared with a shell")
+	wantKind(t, none, finding.TaskIsolationLimited)
 }
