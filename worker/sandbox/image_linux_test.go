@@ -470,7 +470,7 @@ func TestNoImagesExplained(t *testing.T) {
 	}{
 		{map[string]string{"proc/sys/user/max_user_namespaces": "0\n"}, true, unix.ENOSPC, "sysctl user.max_user_namespaces="},
 		{map[string]string{"proc/sys/kernel/unprivileged_userns_clone": "0\n"}, false, unix.EPERM, "unprivileged_userns_clone=1"},
-		{map[string]string{"proc/sys/kernel/apparmor_restrict_unprivileged_userns": "1\n", "proc/self/attr/apparmor/current": "unconfined\n"}, false, unix.EACCES, "packaging/apparmor/volley"},
+		{map[string]string{"proc/sys/kernel/apparmor_restrict_unprivileged_userns": "1\n", "proc/self/attr/apparmor/current": "unconfined\n"}, false, unix.EACCES, "apparmor_parser"},
 		{map[string]string{"proc/sys/kernel/apparmor_restrict_unprivileged_userns": "1\n", "proc/self/attr/apparmor/current": "volley (unconfined)\n"}, false, unix.ENODEV, "modprobe overlay"},
 		{map[string]string{".dockerenv": ""}, true, unix.EPERM, "--privileged"},
 		{nil, true, unix.ENOSYS, "Linux 5.12"},

@@ -108,8 +108,11 @@ func forbiddenUserNamespaces(root string) string {
 		return "user namespaces are for root only: run `sudo sysctl kernel.unprivileged_userns_clone=1`, or volley as root"
 	// Ubuntu 24.04 lets a program without a profile create one, and refuses it all capabilities there.
 	case read("/proc/sys/kernel/apparmor_restrict_unprivileged_userns") == "1" && read("/proc/self/attr/apparmor/current") == "unconfined":
-		return "AppArmor keeps volley from using a user namespace: install packaging/apparmor/volley of Volley's source as that file says, " +
-			"or run `sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0`"
+		program, err := os.Executable() // without symbolic links
+		if err != nil {
+			program = "/usr/bin/volley"
+		}
+		return "AppArmor keeps volley from using a user namespace: " + describeAppArmorRemedy(program, isOnlyRoots(program))
 	}
 	return ""
 }
