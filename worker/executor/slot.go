@@ -739,6 +739,7 @@ func (s *Slot) setDeviceEnv(t *Task, visible devices.Assignment, hasHidden bool)
 		}
 	}
 	devs.SetEnv(visible, env)
+	devices.TurnOffReservations(t.Devices, t.Spec.GetResources().GetGpuRequest().GetAuto(), env)
 	return nil
 }
 
