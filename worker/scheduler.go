@@ -130,6 +130,9 @@ func (sc *scheduler) jobReady(j *job, p *executor.Prepared) bool {
 	if p.FetchesObjects() {
 		sc.keepAdoptedObjects(j)
 	}
+	if j.UnfitTorch() != nil {
+		sc.waits.checkTasks(time.Now()) // so that the warning leaves before a task starts
+	}
 	j.ready = true
 	sc.startTasks()
 	sc.mu.notify() // an adopted task may wait for it

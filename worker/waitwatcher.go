@@ -133,6 +133,14 @@ func (ww *waitWatcher) checkTasks(now time.Time) {
 			s.endLoan()
 		}
 	}
+	for l := range sc.core.allLeases {
+		if l.job == nil {
+			continue
+		}
+		if f := l.job.UnfitTorch(); f != nil && !hasWarning(warnings, l.job.Number, f) {
+			warnings = append(warnings, &volleyv1.TaskWarning{Job: l.job.Number, Text: finding.Sentence(f), Finding: f})
+		}
+	}
 	for _, l := range sc.core.Ready() {
 		if j := l.Data.job; j != nil && !j.ready {
 			if w := j.PreparationWait(now); w != nil {

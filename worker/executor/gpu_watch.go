@@ -57,16 +57,24 @@ func WatchedTask(devs *devices.Manager, t *Task, index uint64) gpuwatch.Task {
 // remarkOnGPUs returns the remark on a process that has ended as r says; nil: none. It is called before endDevices.
 func remarkOnGPUs(devs *devices.Manager, t *Task, index uint64, r *Result) *volleyv1.Finding {
 	watched := WatchedTask(devs, t, index)
-	if watched.Job == nil || !r.succeeded() {
-		return nil
+	switch {
+	case watched.Job == nil:
+	case r.succeeded():
+		return watched.Job.EndTask(watched)
+	case r.Outcome == volleyv1.Outcome_OUTCOME_FAILED && runtime.GOOS == "linux":
+		return watched.Job.ExplainFailure(watched)
 	}
-	return watched.Job.EndTask(watched)
+	return nil
 }
 
-// addGPURemark completes the result of a task. A failed one gets no remark, because retry rules match its reason, and
-// neither does one of AWS Batch, whose clients take a reason for an error.
+// addGPURemark completes the result of a task. The reason of a failed one stays, because retry rules match it, and
+// one of AWS Batch gets nothing, since its clients take a reason for an error.
 func addGPURemark(s *Slot, t *Task, r *Result) {
-	if s.gpuRemark != nil && r.succeeded() && !awsid.RunsAsOnAws(t.Spec) {
+	switch {
+	case s.gpuRemark == nil, awsid.RunsAsOnAws(t.Spec):
+	case r.succeeded():
 		r.addRemark(s.gpuRemark)
+	case r.Outcome == volleyv1.Outcome_OUTCOME_FAILED:
+		r.addFinding(s.gpuRemark)
 	}
 }

@@ -205,6 +205,9 @@ func (j *Job) InputWait() *volleyv1.Wait {
 	return nil
 }
 
+// UnfitTorch returns the warning that the job's PyTorch cannot use the node's GPUs, or nil.
+func (j *Job) UnfitTorch() *volleyv1.Finding { return j.gpuWatch.Load().UnfitTorch() }
+
 // PreparationWait returns InputWait, or else how far the node is with preparing the job, or nil.
 func (j *Job) PreparationWait(now time.Time) *volleyv1.Wait {
 	return cmp.Or(j.InputWait(), j.preparation.currentWait(now))

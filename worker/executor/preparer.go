@@ -130,6 +130,7 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, env *workerEnv) (_ *P
 	if err := prep.buildBaseEnv(j, spec, env); err != nil {
 		return nil, err
 	}
+	checkTorch(ctx, j, prep)
 	if err := p.prepareTools(spec, prep); err != nil {
 		return nil, err
 	}

@@ -149,6 +149,7 @@ func newFake(s *script, id string, now func() time.Time) *Fake {
 				PCI: fmt.Sprintf("00000000:%02X:00.0", 0x10+n), Multiprocessors: int(g.Multiprocessors.v),
 			}
 			d.CUDA = s.CUDA.versionOrDefault()
+			d.Capability = g.Capability.v
 			if g.NUMA.tok != nil {
 				d.NUMA = int(g.NUMA.v)
 			}

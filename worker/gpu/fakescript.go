@@ -45,19 +45,20 @@ type script struct {
 }
 
 type fakeDevices struct {
-	Count           yamlNumber `yaml:"count"`
-	Name            yamlString `yaml:"name"`
-	Memory          yamlSize   `yaml:"memory"`
-	Multiprocessors yamlNumber `yaml:"multiprocessors"`
-	NUMA            yamlNumber `yaml:"numa"`
-	NVLink          yamlString `yaml:"nvlink"`
-	Switch          yamlString `yaml:"switch"`
-	IdleWatts       yamlNumber `yaml:"idleWatts"`
-	MaxWatts        yamlNumber `yaml:"maxWatts"`
-	GPM             *bool      `yaml:"gpm"`
-	ProcessLoad     *bool      `yaml:"processLoad"`
-	MIG             []yamlMIG  `yaml:"mig"`
-	ComputeMode     yamlString `yaml:"computeMode"`
+	Count           yamlNumber     `yaml:"count"`
+	Name            yamlString     `yaml:"name"`
+	Memory          yamlSize       `yaml:"memory"`
+	Multiprocessors yamlNumber     `yaml:"multiprocessors"`
+	Capability      yamlCapability `yaml:"capability"`
+	NUMA            yamlNumber     `yaml:"numa"`
+	NVLink          yamlString     `yaml:"nvlink"`
+	Switch          yamlString     `yaml:"switch"`
+	IdleWatts       yamlNumber     `yaml:"idleWatts"`
+	MaxWatts        yamlNumber     `yaml:"maxWatts"`
+	GPM             *bool          `yaml:"gpm"`
+	ProcessLoad     *bool          `yaml:"processLoad"`
+	MIG             []yamlMIG      `yaml:"mig"`
+	ComputeMode     yamlString     `yaml:"computeMode"`
 	// Device files, one for each of count: stand-ins for /dev/nvidia0 and so on.
 	Nodes []yamlString `yaml:"nodes"`
 }

@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/volley-batch/volley/internal/job/gpulib"
 )
 
 // hasNVML says whether this program can ask the NVIDIA driver itself.
@@ -79,7 +81,7 @@ func (s *smiSource) listDevices() error {
 		if err != nil {
 			return fmt.Errorf("number of %s: %w", d.UUID, err)
 		}
-		d.CUDA = findCUDAVersion(overview)
+		d.CUDA = int(gpulib.FindCUDAInSMI(overview))
 		d.NUMA = numaNode(s.root, d.PCI)
 		d.Memory, _ = row.parseNumber("memory.total", mebibyte)
 		if d.Memory == 0 && d.SharesMemoryWithHost() {

@@ -98,14 +98,6 @@ func hasSMIFinished(err error) bool {
 	return err == nil || (ok && exit.ExitCode() == damagedInfoROM)
 }
 
-// findCUDAVersion returns Device.CUDA from what nvidia-smi prints without arguments.
-func findCUDAVersion(overview string) int {
-	_, version, _ := strings.Cut(overview, "CUDA Version:")
-	var major, minor int
-	_, _ = fmt.Sscanf(version, "%d.%d", &major, &minor) // they stay 0
-	return 1000*major + 10*minor
-}
-
 // findSMIRow returns nil if the GPU has none.
 func findSMIRow(rows []smiRow, uuid string) smiRow {
 	for _, row := range rows {

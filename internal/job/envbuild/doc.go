@@ -13,6 +13,7 @@
 //
 // A job with GPUs whose PyTorch could not use them gets a second entry, with another build of the same version
 // (provideFittingTorch in torch_install.go). The recipe does not change, and so neither does the identity of a result.
+// Nothing is tried for a release that is known to have no such build, and a search in vain is remembered.
 //
 // A list from another platform may have packages that this one lacks. The well-known ones of macOS are dropped at once
 // (mac_packages.go), and others when they fail, unless the job imports them (partial_install.go).

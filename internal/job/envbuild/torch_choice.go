@@ -25,18 +25,20 @@ var (
 	torchPinRE    = lazyregexp.New(`(?i)^torch(vision|audio)?(\[.*\])? *(===|==[^;]*\+|==.*--hash)|^-.*/(cpu|cu\d+)(/\S*)?$`)
 	cudaTagRE     = lazyregexp.New(`^cu(\d+)(\d)$`)
 	cudaRuntimeRE = lazyregexp.New(`(?m)^nvidia-cuda-runtime(?:-cu\d+)?==([\d.]+)`)
-	smiCUDARE     = lazyregexp.New(`CUDA Version *: *([\d.]+)`)
 )
 
 // torchRelease is the PyTorch of an environment.
 type torchRelease struct {
 	// versions has torch and its companions without their builds, as in "torch==2.9.0".
 	versions []string
+	number   gpulib.TorchRelease
 	// tag is the build of torch, such as "cpu". PyPI's has none.
 	tag string
 	// cuda is 0 in a build for the CPU.
 	cuda gpulib.CUDA
 }
+
+func (r *torchRelease) fits(d gpulib.Driver) bool { return gpulib.CanRunTorch(d, r.number, r.cuda) }
 
 // parseTorchRelease returns nil if the lines have no version of torch.
 func parseTorchRelease(lines []string) *torchRelease {
@@ -50,6 +52,7 @@ func parseTorchRelease(lines []string) *torchRelease {
 		release.versions = append(release.versions, m[1]+"=="+m[2])
 		if m[1] == "torch" {
 			hasTorch = true
+			release.number = gpulib.ParseTorchRelease(m[2])
 			release.tag = m[3]
 		}
 	}
@@ -118,15 +121,12 @@ func isTorchPinned(release *torchRelease, recipe *volleyv1.EnvironmentRecipe, se
 	return slices.ContainsFunc(slices.Concat(recipe.GetPackages().GetRequirements(), recipe.GetPackages().GetConstraints()), torchPinRE.MatchString)
 }
 
-// askNvidiaSMI is for a worker that only counts its GPUs. It returns 0 if the node has no driver.
-func askNvidiaSMI(ctx context.Context, env []string) gpulib.CUDA {
+// AskNvidiaSMI is for a worker that only counts its GPUs. It returns 0 if the node has no driver.
+func AskNvidiaSMI(ctx context.Context, env []string) gpulib.CUDA {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	smi := exec.CommandContext(ctx, pyenv.FindProgram(pyenv.Variables(env)["PATH"], "nvidia-smi"))
 	smi.WaitDelay = time.Second
 	output, _ := smi.Output()
-	if m := smiCUDARE.FindStringSubmatch(string(output)); m != nil {
-		return gpulib.ParseCUDA(m[1])
-	}
-	return 0
+	return gpulib.FindCUDAInSMI(string(output))
 }

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -25,6 +26,14 @@ var (
 	unreachableRE = lazyregexp.New(`(?i)Retrying \(|error sending request|timed out|connection refused`)
 )
 
+// How long no job tries again after a failure that may pass, and after the indexes have answered that they have no build.
+const (
+	failureRemembered = time.Hour
+	lackRemembered    = 30 * 24 * time.Hour
+)
+
+var errNoSuchBuild = errors.New("the indexes have none")
+
 // provideFittingTorch returns the job's environment with the build of release that fits the node's GPUs. It returns nil
 // if there is no reason for that, or no way: the job then gets what it would on a node without GPUs.
 func provideFittingTorch(ctx context.Context, r Request, release *torchRelease) *Environment {
@@ -35,17 +44,21 @@ func provideFittingTorch(ctx context.Context, r Request, release *torchRelease) 
 		return nil
 	}
 	if r.Driver.CUDA == 0 {
-		r.Driver.CUDA = askNvidiaSMI(ctx, r.Env)
+		r.Driver.CUDA = AskNvidiaSMI(ctx, r.Env)
 	}
-	if r.Driver.CUDA == 0 || r.Driver.CanRun(release.cuda) {
+	if r.Driver.CUDA == 0 || release.fits(r.Driver) || len(gpulib.ListTorchBuilds(r.Driver, release.number)) == 0 {
 		return nil
 	}
 	r.torch = release
-	// An empty entry remembers a failure until the full hour, so that not every job waits for an unreachable index.
-	failure := cacheKey(want.GetRecipe(), r.Settings, fmt.Sprint(r.Driver, time.Now().Unix()/3600)) + "-unfit"
-	if marker, err := r.Cache.Acquire(ctx, cacheKind, failure, func(string) error { return fs.ErrNotExist }); err == nil {
-		marker.Release()
-		return nil
+	// An empty entry remembers a failure until the end of a period.
+	markerKey := func(period time.Duration) string {
+		return cacheKey(want.GetRecipe(), r.Settings, fmt.Sprint(r.Driver, period, time.Now().Truncate(period).Unix())) + "-unfit"
+	}
+	for _, period := range []time.Duration{failureRemembered, lackRemembered} {
+		if marker, err := r.Cache.Acquire(ctx, cacheKind, markerKey(period), func(string) error { return fs.ErrNotExist }); err == nil {
+			marker.Release()
+			return nil
+		}
 	}
 	env := &Environment{spec: want, hasFittedTorch: true}
 	err := r.acquire(ctx, env)
@@ -60,7 +73,11 @@ func provideFittingTorch(ctx context.Context, r Request, release *torchRelease) 
 	if r.OnUnfitTorch != nil {
 		r.OnUnfitTorch(err)
 	}
-	marker, _ := r.Cache.Acquire(ctx, cacheKind, failure, func(dir string) error { return os.Mkdir(dir, 0o755) })
+	period := failureRemembered
+	if errors.Is(err, errNoSuchBuild) {
+		period = lackRemembered
+	}
+	marker, _ := r.Cache.Acquire(ctx, cacheKind, markerKey(period), func(dir string) error { return os.Mkdir(dir, 0o755) })
 	marker.Release()
 	return nil
 }
@@ -99,23 +116,26 @@ func installBestTorchBuild(ctx context.Context, b *builder) error {
 		b.Progress = nil
 		defer func() { b.Progress = progress }()
 	}
-	var first error
-	for _, cuda := range b.Driver.TorchBuilds() {
+	var trouble error // the first that is no plain lack
+	for _, cuda := range gpulib.ListTorchBuilds(b.Driver, b.torch.number) {
 		err := install(torchRequirements(b.torch, cuda.TorchTag(), options, b.pipSettings()))
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		first = cmp.Or(first, err)
 		if unreachableRE.MatchString(err.Error()) {
+			trouble = cmp.Or(trouble, err)
 			break
+		}
+		if !unavailableRE.MatchString(err.Error()) {
+			trouble = cmp.Or(trouble, err)
 		}
 	}
 	if b.torch.tag != "" && install(append(options, strings.ReplaceAll(strings.Join(b.torch.versions, "\n"), "==", "==="))) == nil {
-		if got := installedTorch(b.path("env")); got == nil || b.Driver.CanRun(got.cuda) {
+		if got := installedTorch(b.path("env")); got == nil || got.fits(b.Driver) {
 			return nil
 		}
 	}
-	return fmt.Errorf("no build of %s for CUDA %s: %w", strings.Join(b.torch.versions, " and "), b.Driver.CUDA, cmp.Or(first, fs.ErrNotExist))
+	return fmt.Errorf("no build of %s for CUDA %s: %w", strings.Join(b.torch.versions, " and "), b.Driver.CUDA, cmp.Or(trouble, errNoSuchBuild))
 }
 
 // torchRequirements returns the lines that install one build, after the recipe's options.

@@ -3,6 +3,7 @@
 package envbuild
 
 import (
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -59,7 +60,7 @@ func TestTorchFitsTheDriver(t *testing.T) {
 	m.wantOutput(provideForDriver(m, "run: .venv/bin/python t.py\nresources: {gpu: 1}", 12080), "torch", "2.9.0+cu126")
 	m.wantOutput(provideForDriver(m, "run: python3 t.py", 12080), "torch", "2.9.0+cpu")
 
-	m.write(m.node, files{"bin/nvidia-smi": "#!/bin/sh\necho '| Driver Version: 590.44   CUDA Version: 13.1 |'"})
+	m.write(m.node, files{"bin/nvidia-smi": "#!/bin/sh\necho '| KMD Version: 610.43   CUDA UMD Version: 13.3 |'"})
 	r := m.request(gpuJob)
 	r.Env = append(r.Env, "PATH="+m.node+"/bin:"+systemPath)
 	m.wantOutput(m.provide(r), showBuilds, "2.9.0+cu130 0.24.0+cu130")
@@ -91,7 +92,7 @@ func TestTorchOfRequirementsFromMirror(t *testing.T) {
 	mirror.Close()
 	r := m.request(gpuJob + "\nenvironment: any.txt")
 	r.Env = append(r.Env, "UV_HTTP_RETRIES=0")
-	r.Driver.CUDA = 11080
+	r.Driver.CUDA = 13000
 	var failure error
 	r.OnUnfitTorch = func(err error) { failure = err }
 	m.wantOutput(m.provide(r), "torch", "2.9.0+cpu")
@@ -106,7 +107,25 @@ func TestTorchOfPyPIOnlyIfItFits(t *testing.T) {
 	m.giveNodeUv()
 	publishTorch(m, "wheels", "", "'12.8'")
 	m.wantOutput(provideForDriver(m, gpuJob, 12040), showBuilds, "2.9.0 0.24.0")
-	m.wantOutput(provideForDriver(m, gpuJob, 11080), showBuilds, "2.9.0+cpu 0.24.0+cpu")
+
+	// That build lacks Pascal, and the indexes have no other. No build of this release is for CUDA 11.
+	for driver, want := range map[gpulib.Driver]int{{CUDA: 12040, Capability: 61}: 1, {CUDA: 11080}: 0} {
+		searches := 0
+		for range 2 {
+			r := m.request(gpuJob)
+			r.Driver = driver
+			r.OnUnfitTorch = func(err error) {
+				searches++
+				if !errors.Is(err, errNoSuchBuild) {
+					t.Error(err)
+				}
+			}
+			m.wantOutput(m.provide(r), showBuilds, "2.9.0+cpu 0.24.0+cpu")
+		}
+		if searches != want {
+			t.Errorf("%v: %d searches, want %d", driver, searches, want)
+		}
+	}
 }
 
 func TestIsTorchPinned(t *testing.T) {

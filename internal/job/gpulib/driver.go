@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 // CUDA is a version as NVML counts it: 12040 is 12.4. 0 stands for none.
@@ -20,6 +22,17 @@ func ParseCUDA(text string) CUDA {
 		return 0
 	}
 	return CUDA(1000*major + 10*minor)
+}
+
+// smiCUDARE matches both labels: from series 610 on, the first is gone.
+var smiCUDARE = lazyregexp.New(`CUDA (?:UMD )?Version *: *(\d[\d.]*)`)
+
+// FindCUDAInSMI returns the driver's version from what nvidia-smi prints without arguments; 0: it names none.
+func FindCUDAInSMI(overview string) CUDA {
+	if m := smiCUDARE.FindStringSubmatch(overview); m != nil {
+		return ParseCUDA(m[1])
+	}
+	return 0
 }
 
 // Major is 12 for 12.4.
@@ -38,46 +51,33 @@ type Driver struct {
 	Capability int
 }
 
-// The capabilities at which support changes: CUDA 13 needs Turing, and Blackwell needs CUDA 12.8.
+// The capabilities at which support changes.
 const (
+	kepler    = 37
+	maxwell   = 50
+	volta     = 70
 	turing    = 75
+	hopper    = 90
 	blackwell = 100
 )
+
+// firstDrivers has the first series of NVIDIA's drivers for each major version of CUDA.
+var firstDrivers = map[int]int{11: 450, 12: 525, 13: 580}
 
 // isOlderThan compares major versions, because a driver runs all minor versions of its own.
 func (d Driver) isOlderThan(build CUDA) bool { return d.CUDA > 0 && build.Major() > d.CUDA.Major() }
 
-func (d Driver) isBeforeTuring() bool { return d.Capability > 0 && d.Capability < turing }
+func (d Driver) isBefore(capability int) bool { return d.Capability > 0 && d.Capability < capability }
 
-// CanRun reports whether a build for that version can use the GPUs.
-func (d Driver) CanRun(build CUDA) bool {
+// supports reports whether that version of CUDA works with the driver, and can compile for the GPUs.
+func (d Driver) supports(build CUDA) bool {
 	switch {
 	case build == 0, d.isOlderThan(build):
 		return false
-	case d.isBeforeTuring():
+	case d.isBefore(turing):
 		return build < 13000
+	case d.Capability >= blackwell:
+		return build >= 12080
 	}
-	return d.Capability < blackwell || build >= 12080
-}
-
-// TorchBuilds returns the versions of CUDA for which to seek a build of PyTorch, best first: from the driver's own
-// downwards, and then the newer ones that it can run.
-func (d Driver) TorchBuilds() []CUDA {
-	var all, supported, newer []CUDA
-	for v := d.CUDA; v >= 13000; v -= 10 { // any of these may get a build
-		if v%1000 < 100 {
-			all = append(all, v)
-		}
-	}
-	for _, v := range append(all, 12090, 12080, 12060, 12040, 12010, 11080, 11070) {
-		mayLackKernels := d.isBeforeTuring() && v > 12060 // PyTorch drops old GPUs before CUDA does
-		switch {
-		case mayLackKernels, !d.CanRun(v):
-		case v <= d.CUDA:
-			supported = append(supported, v)
-		default:
-			newer = append([]CUDA{v}, newer...)
-		}
-	}
-	return append(supported, newer...)
+	return d.Capability < hopper || build >= 11080
 }

@@ -26,6 +26,16 @@ type Library struct {
 // OfPackage returns the library whose Python package is dir. It has no name if there is none.
 func OfPackage(dir string) Library { return Library{Name: names[path.Base(dir)], Dir: dir} }
 
+// HasOtherThanTorch reports whether another GPU library is installed in site.
+func HasOtherThanTorch(site string) bool {
+	for module := range names {
+		if module != "torch" && fileExists(site+"/"+module) {
+			return true
+		}
+	}
+	return false
+}
+
 // OfMappedFile returns the library to which a shared object belongs. It has no name if there is none.
 func OfMappedFile(file string) Library {
 	if site, below, ok := strings.Cut(file, "-packages/"); ok {

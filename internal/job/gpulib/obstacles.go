@@ -15,6 +15,7 @@ import (
 
 var (
 	torchCUDARE     = lazyregexp.New(`(?m)^cuda\b[^=\n]*= *(?:None|['"]([\d.]+)['"])`)
+	torchVersionRE  = lazyregexp.New(`(?m)^__version__\b[^=\n]*= *['"]([\d.]+\+(?:cpu|cu\d+))['"]`)
 	otherVendorRE   = lazyregexp.New(`(?m)^(hip|xpu)\b[^=\n]*= *['"]\d`)
 	tensorFlowCPURE = lazyregexp.New(`is_cuda_build['"][,:] *False`)
 	tensorFlowAMDRE = lazyregexp.New(`is_rocm_build['"][,:] *True`)
@@ -53,17 +54,46 @@ func ReadTorchCUDA(site string) (CUDA, bool) {
 	return ParseCUDA(m[1]), true
 }
 
+// readTorchRelease returns 0 unless the PyTorch in site is one of PyTorch's own builds. Those of conda and those from
+// source have other kernels, and no tag in this file.
+func readTorchRelease(site string) TorchRelease {
+	if m := torchVersionRE.FindStringSubmatch(readSmallFile(site + "/torch/version.py")); m != nil {
+		return ParseTorchRelease(m[1])
+	}
+	return 0
+}
+
 func findTorchObstacle(site string, driver Driver) Obstacle {
 	build, isKnown := ReadTorchCUDA(site)
+	release := readTorchRelease(site)
+	var cause, remedy string
 	switch {
-	case !isKnown, driver.CanRun(build):
+	case !isKnown, CanRunTorch(driver, release, build):
 		return Obstacle{}
 	case build == 0:
-		return Obstacle{"its PyTorch is a build for the CPU, so install one for CUDA", true}
+		cause = "its PyTorch is a build for the CPU"
+		remedy = "install one for CUDA"
 	case driver.isOlderThan(build):
-		return Obstacle{fmt.Sprintf("its PyTorch needs CUDA %s and the driver has %s, so install a build for CUDA %d", build, driver.CUDA, driver.CUDA.Major()), true}
+		cause = fmt.Sprintf("its PyTorch needs CUDA %s and the driver has %s", build, driver.CUDA)
+		remedy = fmt.Sprintf("install a build for CUDA %d", driver.CUDA.Major())
+	default:
+		cause = fmt.Sprintf("its PyTorch for CUDA %s has no kernels for compute capability %.1f", build, float64(driver.Capability)/10)
+		remedy = "install another build"
 	}
-	return Obstacle{Text: fmt.Sprintf("its PyTorch is for CUDA %s, which does not support this model of GPU, so install another build", build)}
+	isCertain := build == 0 || driver.isOlderThan(build) || release.IsListed()
+	fitting := ListTorchBuilds(driver, release)
+	lacksBuildsSoFar := release > newestListedTorch && len(ListTorchBuilds(driver, newestListedTorch)) == 0
+	switch {
+	case lacksBuildsSoFar:
+		remedy = AdviseOnTorch(driver, release)
+	case !release.IsListed(), driver.CUDA == 0:
+	case len(fitting) == 0:
+		cause += ", and no build of " + release.String() + " fits this node"
+		remedy = AdviseOnTorch(driver, release)
+	case build != 0:
+		remedy = "install the build " + fitting[0].TorchTag()
+	}
+	return Obstacle{cause + ", so " + remedy, isCertain}
 }
 
 func findJAXObstacle(site string, driver Driver) Obstacle {

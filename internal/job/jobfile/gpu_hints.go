@@ -4,12 +4,9 @@ package jobfile
 
 import "cmp"
 
-// addGPUHints tells workers what they need to warn a job from which GPUs are hidden.
+// addGPUHints tells workers what they need to warn a job from which GPUs are hidden, or whose PyTorch does not fit them.
 func addGPUHints(pi *programInputs, root *node) {
-	if pi.spec.GetResources().GetGpu() > 0 {
-		return
-	}
-	pi.spec.DeclinesGpus = root.get("resources").get("gpu") != nil
+	pi.spec.DeclinesGpus = pi.spec.GetResources().GetGpu() == 0 && root.get("resources").get("gpu") != nil
 	if pi.o.Register { // its jobs may have another command
 		return
 	}

@@ -14,7 +14,7 @@ func TestGPUHints(t *testing.T) {
 		{resources: "cpu: 1", program: "from jax.numpy import ones", library: "jax"},
 		{resources: "cpu: 1", program: "import model", library: "torch"},
 		{resources: "cpu: 1", program: "def unused():\n    import torch"},
-		{resources: "gpu: 1", program: "import torch"},
+		{resources: "gpu: 1", program: "import torch", library: "torch"},
 		{resources: "gpu: 0", program: "import torch", library: "torch", declines: true},
 	} {
 		dir := tree(t, map[string]string{"job.yaml": "run: python3 t.py\nresources: {" + c.resources + "}", "t.py": c.program, "model.py": "import torch"})

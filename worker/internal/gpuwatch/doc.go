@@ -11,6 +11,9 @@
 // task uses its GPUs after all. When a task succeeds, [Job.EndTask] makes it a remark, which stays with the result.
 // How long each finding must last is decided by one table (isWarningDue in underuse.go).
 //
+// A PyTorch that cannot use the GPUs is named before the first task, if the worker can tell which one tasks will import
+// ([Job.ExamineTorch]). A task that fails with such a library gets the finding too, outside its reason.
+//
 // The times of short tasks add up as long as they all show the same. A job that chooses the CPU, or sets
 // CUDA_VISIBLE_DEVICES, is not told of hidden GPUs. A program without a known Python library is recognised by cuBLAS, cuDNN
 // or cuFFT.

@@ -3,10 +3,13 @@
 package gpuwatch
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/gpulib"
@@ -28,11 +31,14 @@ type Node struct {
 type Job struct {
 	number uint64
 	spec   *volleyv1.JobSpec
-	driver gpulib.Driver
 	// isDenied says that the job has no GPUs, and has not said that it wants none.
 	isDenied bool
 
-	mu sync.Mutex
+	// unfitTorch is what ExamineTorch has found, until a task is seen to use a GPU or a PyTorch that fits.
+	unfitTorch atomic.Pointer[volleyv1.Finding]
+
+	mu     sync.Mutex
+	driver gpulib.Driver
 	// libraries are those that tasks have loaded, by name. firstLibrary is the earliest.
 	libraries    map[string]gpulib.Obstacle
 	firstLibrary string
@@ -51,15 +57,73 @@ func NewJob(number uint64, spec *volleyv1.JobSpec, node Node) *Job {
 	if isDenied && (!node.HidesGPUs || hasChosenDevice(spec)) {
 		return nil
 	}
-	return &Job{
-		number: number, spec: spec, driver: node.Driver, isDenied: isDenied,
-		libraries: map[string]gpulib.Obstacle{}, firstLibrary: gpulib.NameOf(spec.GetGpuLibrary()),
+	j := &Job{number: number, spec: spec, driver: node.Driver, isDenied: isDenied, libraries: map[string]gpulib.Obstacle{}}
+	if isDenied {
+		j.firstLibrary = gpulib.NameOf(spec.GetGpuLibrary())
+	}
+	return j
+}
+
+// ExamineTorch is called before the first task, with the folder of the PyTorch that tasks will import. askDriver is
+// for a node whose GPUs are only counted.
+func (j *Job) ExamineTorch(dir string, askDriver func() gpulib.CUDA) {
+	site := filepath.Dir(dir)
+	build, _ := gpulib.ReadTorchCUDA(site)
+	mayOnlyLoadData := build == 0 && gpulib.HasOtherThanTorch(site)
+	if mayOnlyLoadData || findCPUSetting(j.spec) != "" {
+		return
+	}
+	driver := j.currentDriver()
+	if driver.CUDA == 0 {
+		driver.CUDA = askDriver()
+		j.mu.Lock()
+		j.driver = driver
+		j.mu.Unlock()
+	}
+	if obstacle := gpulib.FindObstacle(gpulib.OfPackage(dir), driver); obstacle.IsCertain && driver.CUDA > 0 {
+		j.unfitTorch.Store(newUnused(obstacle.Text, ""))
+	}
+}
+
+func (j *Job) currentDriver() gpulib.Driver {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.driver
+}
+
+// UnfitTorch returns the warning of ExamineTorch; nil: none, or j is nil. It does not block.
+func (j *Job) UnfitTorch() *volleyv1.Finding {
+	if j == nil {
+		return nil
+	}
+	return j.unfitTorch.Load()
+}
+
+// ExplainFailure is called for a task that has failed, and returns why its libraries cannot use a GPU; nil: they may.
+func (j *Job) ExplainFailure(t Task) *volleyv1.Finding {
+	if j.isDenied || t.Activity.Used > 0 {
+		return nil
+	}
+	j.addImports(t)
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.hasOnlyObstacles() && !j.hasUsedGPU {
+		return j.describeUnused(gpu.Activity{})
+	}
+	return j.UnfitTorch()
+}
+
+// noteActivity takes back the warning of ExamineTorch if it was wrong, as with NVIDIA's libraries for forward compatibility.
+func (j *Job) noteActivity(a gpu.Activity) {
+	if a.Used > 0 {
+		j.unfitTorch.Store(nil)
 	}
 }
 
 // EndTask is called for a task that has succeeded, and returns the remark on it; nil: none.
 func (j *Job) EndTask(t Task) *volleyv1.Finding {
-	remark := j.remarkOnOwnUse(t)
+	j.noteActivity(t.Activity)
+	remark := cmp.Or(j.remarkOnOwnUse(t), j.UnfitTorch())
 	if remark == nil && t.OthersCompute {
 		return busyRemark
 	}
@@ -101,6 +165,7 @@ func (j *Job) remarkOnOwnUse(t Task) *volleyv1.Finding {
 
 // warningOf returns what to say while a task runs, or nil.
 func (j *Job) warningOf(t Task, sinceSeen, sinceLoading time.Duration) *volleyv1.TaskWarning {
+	j.noteActivity(t.Activity)
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	switch {
@@ -138,7 +203,10 @@ func (j *Job) addLibrary(lib gpulib.Library) {
 	if lib.Name == "" {
 		return
 	}
-	obstacle := gpulib.FindObstacle(lib, j.driver)
+	obstacle := gpulib.FindObstacle(lib, j.currentDriver())
+	if lib.Name == gpulib.NameOf("torch") && obstacle.Text == "" { // the task has chosen another environment
+		j.unfitTorch.Store(nil)
+	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.libraries[lib.Name].Text == "" { // a path within an image shows nothing from outside
@@ -173,7 +241,10 @@ func (j *Job) describeHidden() *volleyv1.Finding {
 }
 
 func (j *Job) describeUnused(a gpu.Activity) *volleyv1.Finding {
-	cause, remedy := j.likelyCause(a)
+	return newUnused(j.likelyCause(a))
+}
+
+func newUnused(cause, remedy string) *volleyv1.Finding {
 	return finding.GPUUnused.NewWithRemedy("", "unused GPU: "+cause, remedy)
 }
 
