@@ -6,20 +6,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/embedded"
 	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/job/jobfile"
-	"github.com/volley-batch/volley/internal/sys/usage"
+	"github.com/volley-batch/volley/internal/sys/netfs"
 	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
-
-// networkFileSystems are as usage.FileSystem names them. The numbers are those of GPFS, BeeGFS, WekaFS and SMB2.
-var networkFileSystems = []string{"nfs", "cifs", "lustre", "ceph", "fuse", "0x47504653", "0x19830326", "0x18031977", "0xfe534d42"}
 
 // dataSender gets the large data of a job or a step to the nodes that lack it.
 type dataSender struct {
@@ -78,7 +74,7 @@ func (s dataSender) decideToSend(ctx context.Context, data *jobfile.LargeData) (
 		return false, "", err
 	case shared.GetNodes() == 0 && isLocal:
 		return false, "", nil
-	case shared.GetNodes() == 0 && slices.Contains(networkFileSystems, usage.FileSystem(data.Path)):
+	case shared.GetNodes() == 0 && netfs.Holds(data.Path):
 		return false, "it is on a network file system; if they lack that, write `sendData: true`", nil
 	case s.isStored() && policy != jobfile.SendAlways:
 		return false, "each run reads what is there then; `sendData: true` stores what is there now", nil
