@@ -35,8 +35,10 @@
 // So a project of 200 files costs a task no more than a single file. Mounting an overlay for each task is
 // far slower, and needs root or a user namespace, which a thread of a Go process cannot enter. Without
 // inotify (the user has too many watches) each file is checked after each task. If the kernel has dropped
-// events or a directory was replaced, the tree is created again. Where a rename cannot refuse to replace
-// its target (macOS), each task gets its own copies.
+// events or a directory was replaced, the tree is created again.
+//
+// On a network file system, inotify misses what a task does from another machine. So each directory is also listed once
+// after each task, which costs NFS about two calls (touchDifferences in tree.go).
 //
 // From one job to the next, Tree.Update changes the files that differ in content, mode or time, and no others.
 //

@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/volley-batch/volley/internal/sys/netfs"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -410,6 +411,7 @@ func (p *Project) PutTree(dir string, w *Watcher) (_ *Tree, err error) {
 	}
 	t.owner = uidOf(info)
 	t.mode = info.Mode()
+	t.isOnNetwork = netfs.Holds(dir)
 	t.watch = w.watch(t, dir)
 	all := make([]int, len(p.entries))
 	for i := range all {

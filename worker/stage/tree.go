@@ -13,6 +13,9 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/volley-batch/volley/internal/data/litter"
+	"github.com/volley-batch/volley/internal/sys/netfs"
 )
 
 // pycacheName is where Python keeps the modules that it has compiled, beside their
@@ -34,6 +37,9 @@ type Tree struct {
 	// touched are the paths that may have changed since they were last checked. The value is true if the
 	// file was opened for writing.
 	touched map[string]bool
+	// isOnNetwork: a task may change the tree from another machine, as by ssh or srun, and no watch sees that. So after
+	// each task it needsScan.
+	isOnNetwork, needsScan bool
 	// missedEvents is set if the kernel has dropped events.
 	missedEvents bool
 	// compiled are the __pycache__ directories that tasks have made or changed.
@@ -82,6 +88,9 @@ func (t *Tree) follow(dir string, i int) error {
 
 // IsOf reports whether it is a tree of the project.
 func (t *Tree) IsOf(p *Project) bool { return t != nil && t.project == p }
+
+// BeginTask is called before a task gets the tree.
+func (t *Tree) BeginTask() { t.needsScan = t.isOnNetwork }
 
 // Close releases the tree's watches and descriptors. Its files stay.
 func (t *Tree) Close() {
@@ -145,7 +154,7 @@ func (t *Tree) mayHaveChanged() bool {
 		return true
 	}
 	t.watch.drain()
-	return t.missedEvents || len(t.touched) > 0
+	return t.missedEvents || t.needsScan || len(t.touched) > 0
 }
 
 // findChanges compares what may have changed with what the worker has put there.
@@ -156,10 +165,11 @@ func (t *Tree) findChanges() (c changes, err error) {
 	if t.missedEvents {
 		return c, errMissedEvents
 	}
-	if t.watch == nil {
-		if err := t.touchAll(); err != nil {
+	if t.watch == nil || t.needsScan {
+		if err := t.touchDifferences(); err != nil {
 			return c, err
 		}
+		t.needsScan = false
 	}
 	t.dirs.closeSub() // the directory of that name may be another one now
 	for path, written := range t.touched {
@@ -177,6 +187,8 @@ func (t *Tree) findChanges() (c changes, err error) {
 			// Kept: Python validates it against the time of the source.
 			above, _, _ := strings.Cut("/"+path+"/", "/"+pycacheName+"/")
 			t.compiled[filepath.Join(".", above, pycacheName)] = true
+		case !ours && t.isOnNetwork && litter.IsDeletedOnNFS(filepath.Base(path)):
+			// A deleted file, which cannot be moved and vanishes soon after its last close.
 		case !ours && !gone:
 			c.byTask = append(c.byTask, path)
 			continue
@@ -217,38 +229,68 @@ func (t *Tree) checkTop() error {
 	return err
 }
 
-// touchAll marks every path as touched, for a tree without a watch.
-func (t *Tree) touchAll() error {
-	dirs := []string{"."}
-	for i := range t.project.entries {
-		e := &t.project.entries[i]
-		if _, ok := t.touched[e.path]; !ok {
-			t.touched[e.path] = false
-		}
-		if e.kind == directory {
-			dirs = append(dirs, e.path)
-		}
+// touchDifferences marks the paths as touched that are not as the worker has put them there. It opens each directory once.
+func (t *Tree) touchDifferences() error {
+	top, err := t.dirs.top.Open(".")
+	if err != nil {
+		return err
 	}
-	for _, dir := range dirs {
-		f, err := t.dirs.top.Open(dir)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue // findChanges notices that
-		}
-		if err != nil {
-			return err
-		}
-		names, err := f.Readdirnames(-1)
-		_ = f.Close() // only read
-		if err != nil {
-			return err
-		}
-		for _, name := range names {
-			if path := filepath.Join(dir, name); !t.touched[path] {
-				t.touched[path] = false
-			}
+	defer top.Close() // only read
+	isSame := make([]bool, len(t.stamps))
+	if err := t.compareDir(top, ".", isSame); err != nil {
+		return err
+	}
+	for i, same := range isSame {
+		if !same {
+			t.touched[t.project.entries[i].path] = true
 		}
 	}
 	return nil
+}
+
+// compareDir sets isSame for the unchanged entries below a directory, and marks new names as touched.
+func (t *Tree) compareDir(dir *os.File, dirPath string, isSame []bool) error {
+	names, err := netfs.ReadNames(dir)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		path := filepath.Join(dirPath, name)
+		i, ours := t.project.index[path]
+		if !ours {
+			if !t.compiled[path] {
+				t.touched[path] = true
+			}
+			continue
+		}
+		var st unix.Stat_t
+		if unix.Fstatat(int(dir.Fd()), name, &st, unix.AT_SYMLINK_NOFOLLOW) != nil {
+			continue // findChanges finds out why
+		}
+		is := stampOf(&st)
+		if t.project.entries[i].kind != directory {
+			isSame[i] = is == t.stamps[i] && is.owner == t.owner
+			continue
+		}
+		if !t.isDirUnchanged(i, is) {
+			return errDirectoriesChanged
+		}
+		isSame[i] = true
+		if err := t.compareSubdir(dir, path, isSame); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *Tree) compareSubdir(parent *os.File, path string, isSame []bool) error {
+	fd, err := unix.Openat(int(parent.Fd()), filepath.Base(path), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return &fs.PathError{Op: "open", Path: path, Err: err}
+	}
+	dir := os.NewFile(uintptr(fd), path)
+	defer dir.Close() // only read
+	return t.compareDir(dir, path, isSame)
 }
 
 func (t *Tree) isDirUnchanged(i int, is stamp) bool {
@@ -262,8 +304,7 @@ func (t *Tree) isFileUnchanged(i int, is stamp, written bool) bool {
 	if was.inode != is.inode || was.mode != is.mode || was.size != is.size {
 		return false
 	}
-	hasSameTimes := was.modified == is.modified && (t.watch != nil || was.changed == is.changed)
-	if !written && hasSameTimes {
+	if !written && was.modified == is.modified {
 		return true
 	}
 	// Compare the content: the file may have been opened without a write, and writes to mapped memory do
@@ -276,7 +317,12 @@ func (t *Tree) isFileUnchanged(i int, is stamp, written bool) bool {
 	if err != nil || !sameContent(root, name, e.input.GetDigest()) {
 		return false
 	}
-	return (was.modified == is.modified || t.dirs.setTime(e.path, e.modified) == nil) && t.updateStamp(i) == nil
+	if was.modified != is.modified && t.dirs.setTime(e.path, e.modified) != nil {
+		return false
+	}
+	err = t.updateStamp(i)
+	t.stamps[i].links = was.links // isUnshared must still see a new one
+	return err == nil
 }
 
 // forgetInode notes that a file or directory of the project is gone. Another one may have its name,

@@ -106,15 +106,12 @@ func TestTreeGoesFromTaskToTask(t *testing.T) {
 		"a package closed":         {task: in("pkg", func(p string) error { return os.Chmod(p, 0o500) }), anew: true},
 		"the link to another file": {task: all(in("latest", os.Remove), in("latest", func(p string) error { return os.Symlink("pkg", p) })), left: map[string]string{"latest": "-> pkg"}},
 	} {
-		for _, watched := range []bool{true, false} {
-			kind := "/scanned"
+		for _, kind := range []string{"watched", "scanned", "from another machine"} {
 			w := &Watcher{}
-			if !watched {
+			if kind == "scanned" {
 				w = nil
-			} else {
-				kind = "/watched"
 			}
-			t.Run(name+kind, func(t *testing.T) {
+			t.Run(name+"/"+kind, func(t *testing.T) {
 				t.Parallel()
 				defer func() {
 					if w != nil {
@@ -131,7 +128,12 @@ func TestTreeGoesFromTaskToTask(t *testing.T) {
 				must(t, err)
 				defer tr.Close()
 				want := tree(t, dir)
+				tr.isOnNetwork = kind == "from another machine"
+				tr.BeginTask()
 				must(t, tt.task(dir))
+				if tr.isOnNetwork {
+					loseEvents(tr)
+				}
 				changed := tt.left != nil
 				if same := tr.Unchanged(); same && (changed || tt.anew) {
 					t.Fatal("the change is not seen")
@@ -160,6 +162,9 @@ func TestTreeGoesFromTaskToTask(t *testing.T) {
 				if diff := cmp.Diff(want, got); diff != "" {
 					t.Errorf("the next task finds: %s", diff)
 				}
+				if info, err := os.Stat(hidden + "/conf"); err != nil || info.Sys().(*syscall.Stat_t).Nlink != 1 {
+					t.Errorf("conf can be changed by another name: %v", err)
+				}
 				if !tr.Unchanged() {
 					t.Error("what the worker has done counts as a change")
 				}
@@ -170,6 +175,32 @@ func TestTreeGoesFromTaskToTask(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// loseEvents makes the changes so far look like those of another machine.
+func loseEvents(tr *Tree) {
+	w := tr.watch.watcher
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.readEvents()
+	clear(tr.watch.touched)
+	clear(tr.watch.ended)
+}
+
+// TestDeletedFileOnNFSIsNoResult: NFS keeps it under another name for a moment after its task has ended.
+func TestDeletedFileOnNFSIsNoResult(t *testing.T) {
+	t.Parallel()
+	for _, isOnNetwork := range []bool{true, false} {
+		dir := t.TempDir()
+		tr, err := project(t, file("pkg/m.py", 0o644)).PutTree(dir, nil)
+		must(t, err)
+		tr.isOnNetwork = isOnNetwork
+		must(t, os.WriteFile(dir+"/pkg/.nfs000000000123abcd00000001", nil, 0o600))
+		if got := tr.Unchanged(); got != isOnNetwork {
+			t.Errorf("on a network: %v, unchanged: %v", isOnNetwork, got)
+		}
+		tr.Close()
 	}
 }
 

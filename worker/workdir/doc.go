@@ -11,7 +11,7 @@
 // root. A Slot passes one directory, with the job's files in it, from task to task by
 // renaming it, as long as the tasks leave it unchanged. From one job with a single task to the
 // next, it renames the job's directory instead, on Linux. If the file system cannot rename without
-// replacing, each task gets a new directory.
+// replacing, as NFS cannot, the new name is claimed first (orClaim in rename.go).
 //
 // The files also stay for the slot's next job, if the same user has submitted it. Then only those that differ are
 // changed. Another user's job, or one whose user the coordinator does not name, gets a new copy.

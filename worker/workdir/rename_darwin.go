@@ -8,8 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// renameNoReplace renames, but fails if the new path exists. APFS supports that; elsewhere the caller may have to
-// create a new directory.
+// renameNoReplace renames, but fails if the new path exists. APFS supports that; for others see orClaim.
 func renameNoReplace(from, to string) error { return unix.RenamexNp(from, to, unix.RENAME_EXCL) }
 
 // dirStamp knows nothing here, so a directory is listed after every task.

@@ -9,8 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// renameNoReplace renames, but fails if the new path exists. Not every file system supports that; the
-// caller then creates a new directory.
+// renameNoReplace renames, but fails if the new path exists. Not every file system supports that: see orClaim.
 func renameNoReplace(from, to string) error {
 	return unix.Renameat2(unix.AT_FDCWD, from, unix.AT_FDCWD, to, unix.RENAME_NOREPLACE)
 }

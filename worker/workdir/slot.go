@@ -39,7 +39,7 @@ type Slot struct {
 func NewSlot(root string, number int, watcher *stage.Watcher, hasBacklog func() bool) *Slot {
 	return &Slot{
 		root: filepath.Clean(root), watcher: watcher, hasBacklog: hasBacklog,
-		spare: spareDir{path: filepath.Join(root, sparePrefix+strconv.Itoa(number))},
+		spare: spareDir{path: filepath.Join(root, sparePrefix+strconv.Itoa(number)), noReplace: renameNoReplace},
 	}
 }
 
@@ -216,6 +216,7 @@ func (s *Slot) PutProject(dir string, project *stage.Project) error {
 	d := &s.spare
 	if d.tree != nil && d.at == dir {
 		if d.reuseTree(project) {
+			d.tree.BeginTask()
 			return nil
 		}
 		d.remove()
@@ -236,6 +237,7 @@ func (s *Slot) PutProject(dir string, project *stage.Project) error {
 		return nil
 	}
 	d.tree, d.stamp = tree, dirStamp{}
+	tree.BeginTask()
 	return nil
 }
 

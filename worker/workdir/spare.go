@@ -23,6 +23,17 @@ type spareDir struct {
 	// mode and stamp are as they were before the last task, which may have changed them.
 	mode  fs.FileMode
 	stamp dirStamp
+	// noReplace is renameNoReplace, except in tests.
+	noReplace renameFunc
+}
+
+// rename never replaces what is at to. An empty directory is not worth a claim: a new one costs no more, and only that
+// cannot have files from another machine.
+func (d *spareDir) rename(from, to string) error {
+	if d.tree == nil {
+		return d.noReplace(from, to)
+	}
+	return d.noReplace.orClaim(from, to)
 }
 
 // moveTo renames the spare directory to path. It never replaces what is there.
@@ -33,7 +44,7 @@ func (d *spareDir) moveTo(path string) error {
 	if d.at == path {
 		return nil
 	}
-	if err := renameNoReplace(d.at, path); err != nil {
+	if err := d.rename(d.at, path); err != nil {
 		return err
 	}
 	d.at = path
@@ -115,7 +126,7 @@ func (d *spareDir) hide() {
 	if d.file == nil || d.at == d.path {
 		return
 	}
-	if renameNoReplace(d.at, d.path) == nil {
+	if d.rename(d.at, d.path) == nil {
 		d.at = d.path
 		return
 	}
@@ -161,7 +172,7 @@ func (d *spareDir) leaveChanges() error {
 		return err
 	}
 	place := d.at
-	if err := renameNoReplace(place, d.path); err != nil {
+	if err := d.rename(place, d.path); err != nil {
 		return err
 	}
 	d.at = d.path
@@ -170,7 +181,7 @@ func (d *spareDir) leaveChanges() error {
 		// The task's files are in place, except those that could not be moved.
 		d.tree.Strip()
 		if os.Remove(d.path) != nil {
-			err = errors.Join(err, renameNoReplace(d.path, place+".rest"))
+			err = errors.Join(err, d.rename(d.path, place+".rest"))
 		}
 		d.forget()
 	}

@@ -17,7 +17,7 @@ import (
 func given(t *testing.T) (*spareDir, string) {
 	t.Helper()
 	work := t.TempDir()
-	d := &spareDir{path: filepath.Join(work, sparePrefix+"0")}
+	d := &spareDir{path: filepath.Join(work, sparePrefix+"0"), noReplace: renameNoReplace}
 	t.Cleanup(d.remove)
 	first, second := filepath.Join(work, "0.1"), filepath.Join(work, "1.1")
 	if err := os.Mkdir(first, 0o755); err != nil {

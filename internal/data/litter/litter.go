@@ -12,7 +12,7 @@ func Is(name string) bool {
 	if hasKnownName(name) || hasKnownAffix(name) {
 		return true
 	}
-	return isSwapFile(name) || isAutosaveFile(name) || isDeletedOnNFS(name)
+	return isSwapFile(name) || isAutosaveFile(name) || IsDeletedOnNFS(name)
 }
 
 // IsIn reports whether a path with forward slashes leads to litter, or into a folder that is litter.
@@ -89,8 +89,8 @@ func isAutosaveFile(name string) bool {
 	return len(name) > 2 && name[0] == '#' && name[len(name)-1] == '#'
 }
 
-// isDeletedOnNFS is true for .nfs000000000123abcd00000001, which stands for a deleted file while it is open.
-func isDeletedOnNFS(name string) bool {
+// IsDeletedOnNFS is true for .nfs000000000123abcd00000001, which stands for a deleted file while it is open.
+func IsDeletedOnNFS(name string) bool {
 	number, ok := strings.CutPrefix(name, ".nfs")
 	return ok && len(number) >= 4 && strings.Trim(number, "0123456789abcdefABCDEF.") == ""
 }
