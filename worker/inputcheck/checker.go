@@ -17,6 +17,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/sys/filerights"
+	"github.com/volley-batch/volley/internal/sys/netfs"
 	"github.com/volley-batch/volley/internal/sys/statcache"
 	"github.com/volley-batch/volley/internal/text"
 	"github.com/volley-batch/volley/internal/text/finding"
@@ -175,7 +176,11 @@ type file struct {
 
 // isUnchanged reports whether the file is as it was submitted. An unreadable file counts as unchanged.
 func (f *file) isUnchanged() bool {
-	info, err := os.Stat(f.in.GetExternal())
+	stat := os.Stat
+	if f.info == nil {
+		stat = netfs.Stat // the job may be newer than what this node remembers of a file server
+	}
+	info, err := stat(f.in.GetExternal())
 	if err != nil {
 		return !errors.Is(err, fs.ErrNotExist)
 	}

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
+	"github.com/volley-batch/volley/internal/sys/netfs"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -107,6 +108,7 @@ func (f *cellFinder) lookUpPending(ctx context.Context) error {
 		}
 	}
 	f.pending = nil
+	netfs.StatAll(len(local), func(i int) string { return location{dir: f.dir}.path(local[i].listedFile) }, nil)
 	var lookups errgroup.Group
 	for some := range slices.Chunk(local, len(local)/parallelLookups+1) {
 		lookups.Go(func() error {

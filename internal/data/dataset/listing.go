@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/litter"
+	"github.com/volley-batch/volley/internal/sys/netfs"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -246,6 +248,11 @@ func matchAll(ctx context.Context, dir string, m *volleyv1.Map, root, over strin
 		for i, f := range found.Files {
 			l.files[i] = listedFile{name: f.Name(dir), size: f.Size, modTime: f.ModTime}
 		}
+		// The search has seen what this machine remembers of a file server, and reading the files would show the difference.
+		netfs.StatAll(len(found.Files), func(i int) string { return found.Files[i].Path }, func(i int, info fs.FileInfo) {
+			l.files[i].size = info.Size()
+			l.files[i].modTime = info.ModTime().UnixNano()
+		})
 		return l, nil
 	}
 	objects, err := remote.List(ctx, over)

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/table"
 	"github.com/volley-batch/volley/internal/sys/filerights"
+	"github.com/volley-batch/volley/internal/sys/netfs"
 	"github.com/volley-batch/volley/internal/sys/plainfile"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -71,6 +73,11 @@ func (l location) check(f listedFile) error {
 		return nil
 	}
 	info, err := l.rights.Stat(l.path(f))
+	if err == nil && sharding.CheckUnchanged(info, f.name, f.size, f.modTime) == nil {
+		return nil
+	}
+	// The listing may be newer than what this machine remembers of a file server.
+	info, err = filerights.Get(l.rights, func() (fs.FileInfo, error) { return netfs.Stat(l.path(f)) })
 	if err == nil {
 		return sharding.CheckUnchanged(info, f.name, f.size, f.modTime)
 	}

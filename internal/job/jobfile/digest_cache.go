@@ -17,6 +17,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/sys/filewriters"
+	"github.com/volley-batch/volley/internal/sys/netfs"
 	"github.com/volley-batch/volley/internal/sys/statcache"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -40,6 +41,8 @@ const (
 type digestCache struct {
 	facts  *statcache.Cache
 	buffer []byte
+	// stats keeps an edit on another machine from passing for no change.
+	stats netfs.Refresher
 }
 
 // openDigestCache returns the one cache that the jobs which are loaded together have for a folder.
@@ -68,6 +71,7 @@ func (f hashedFile) input(name string) *volleyv1.Input {
 
 // hash returns the state of a file, of which info is a recent stat.
 func (d *digestCache) hash(ctx context.Context, abs string, info fs.FileInfo) (hashedFile, error) {
+	info = d.stats.Renew(abs, info)
 	if facts, ok := d.facts.Get(abs, statcache.StampOf(info)); ok {
 		return hashedFile{info: info, digest: facts.Digest[:], flags: facts.Flags}, nil
 	}

@@ -56,6 +56,7 @@ func (d *digester) hashFile(ctx context.Context, it *inputItem) (hashedFile, err
 	if info.Size() <= d.o.FileBytes {
 		return d.cache.hash(ctx, it.abs, info)
 	}
+	info = d.cache.stats.Renew(it.abs, info)
 	f, err := os.Open(it.abs) // tasks will have to
 	if err != nil {
 		return hashedFile{}, err

@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/reads"
+	"github.com/volley-batch/volley/internal/sys/netfs"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -125,6 +126,7 @@ func (t *readTracker) observeUsedPaths() (states []*volleyv1.PathState) {
 		}
 	}
 	var folders reads.EntryStamper
+	var stats netfs.Refresher
 	for _, name := range t.options.UsedInPlace {
 		abs := provenance.AbsolutePath(spec, name)
 		isCovered := provenance.HasParentIn(covered, name) || provenance.Ignores(globs, name) || t.recordFiles.covers(abs)
@@ -141,6 +143,7 @@ func (t *readTracker) observeUsedPaths() (states []*volleyv1.PathState) {
 			continue
 		}
 		if err == nil {
+			info = stats.Renew(abs, info)
 			if t.isOwnOutput(info) || t.isShared(abs, info) || holdsSecret(spec, abs, info) {
 				continue
 			}

@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/data/litter"
 	"github.com/volley-batch/volley/internal/job/project"
+	"github.com/volley-batch/volley/internal/sys/netfs"
 	"github.com/volley-batch/volley/internal/text/finding"
 )
 
@@ -47,11 +48,13 @@ const (
 func (w *watcher) watchDirectory(ctx context.Context, log *project.AccessLog, dir string, n *node, path string) (unwatched []project.Found, err error) {
 	var files []string
 	var bytes int64
+	var stats netfs.Refresher
 	sum := litter.NewFolderSum()
 	complete, err := w.eachUnwatched(ctx, dir, func(file string, info fs.FileInfo) bool {
 		isLitter := litter.IsIn(strings.TrimPrefix(file, dir))
 		switch role := log.Role(file, dir); {
 		case role == project.Input:
+			info = stats.Renew(file, info)
 			sum.Add(isLitter, "%q %d %d\n", file, info.Size(), info.ModTime().UnixNano())
 			if !isLitter {
 				files = append(files, file)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/data/litter"
+	"github.com/volley-batch/volley/internal/sys/netfs"
 )
 
 // State is what Observe has seen.
@@ -54,6 +55,7 @@ type observer struct {
 	newestAt int64 // when NewestFile changed, in Unix nanoseconds
 	// takesLitter says that the path is one like "data/*~".
 	takesLitter bool
+	stats       netfs.Refresher
 }
 
 // entry is a file or folder, with a name that does not depend on where the top lies.
@@ -86,6 +88,7 @@ func (o *observer) visitEntry(ctx context.Context, e entry, above []fs.FileInfo)
 			o.noteChange(info)
 		}
 	case info.Mode().IsRegular():
+		info = o.stats.Renew(e.path, info)
 		o.sum.Add(e.isLitter, "%q %d %d\n", e.name, info.Size(), info.ModTime().UnixNano())
 		if e.isLitter {
 			break
