@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/volley-batch/volley/internal/sys/netfs"
 	"github.com/volley-batch/volley/internal/sys/usage"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -60,16 +61,39 @@ const (
 
 // checkSyncLatency measures fsync, which every change on a coordinator waits for.
 func checkSyncLatency(r *Report, dir string) {
-	judgeDisk(r, dir, usage.FileSystem(dir), measureSyncs)
+	judgeDisk(r, dir, mount{usage.FileSystem(dir), mountOptions(dir)}, measureSyncs)
 }
 
-func judgeDisk(r *Report, dir, fs string, measure func(dir string) ([]time.Duration, error)) {
-	switch fs {
-	case "tmpfs", "ramfs":
-		r.fail("disk", dir, "keep the state on a disk", "%s is in memory: a reboot loses everything", fs)
+// mount describes a file system.
+type mount struct {
+	fs      string   // as usage.FileSystem names it
+	options []string // none: they are not known
+}
+
+// whySyncsMayBeLost is empty if a sync that has returned is on the server's disk, as far as a client can tell. Locks do not
+// matter: see package dirlock.
+func (m mount) whySyncsMayBeLost() string {
+	isSoft := slices.Contains(m.options, "soft") || slices.Contains(m.options, "softerr")
+	switch {
+	case m.fs == "nfs" && isSoft:
+		return "it is on nfs with the option soft, which gives up writes while the server is away"
+	case slices.Contains([]string{"cifs", "smbfs", "9p", "fuse"}, m.fs):
+		return fmt.Sprintf("it is on %s, where a sync need not reach a disk", m.fs)
+	}
+	return ""
+}
+
+func judgeDisk(r *Report, dir string, m mount, measure func(dir string) ([]time.Duration, error)) {
+	switch why := m.whySyncsMayBeLost(); {
+	case m.fs == "tmpfs" || m.fs == "ramfs":
+		r.fail("disk", dir, "keep the state on a disk", "%s is in memory: a reboot loses everything", m.fs)
 		return
-	case "nfs", "cifs", "9p", "fuse":
-		r.warn("disk", finding.StateOnNetworkDisk.New(dir, fmt.Sprintf("it is on %s", fs)))
+	case why != "":
+		r.warn("disk", finding.StateOnNetworkDisk.New(dir, why))
+	case m.fs == "nfs":
+		r.ok("disk", dir, "it is on nfs, which is safe unless the server exports it with async")
+	case netfs.IsType(m.fs):
+		r.ok("disk", dir, "it is on a shared file system (%s), which is safe", m.fs)
 	}
 	times, err := measure(dir)
 	switch {
@@ -77,7 +101,7 @@ func judgeDisk(r *Report, dir, fs string, measure func(dir string) ([]time.Durat
 		r.ok("sync", dir, "not measured: %v", err)
 		return
 	case len(times) == 0:
-		r.ok("sync", dir, "not measured: this system has no unnamed temporary files")
+		r.ok("sync", dir, "not measured: this file system has no unnamed temporary files")
 		return
 	}
 	slices.Sort(times)

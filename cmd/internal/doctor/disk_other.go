@@ -9,3 +9,6 @@ import "time"
 // measureSyncs measures nothing on systems without unnamed files, because it would change the
 // directory.
 func measureSyncs(string) ([]time.Duration, error) { return nil, nil }
+
+// mountOptions knows none here.
+func mountOptions(string) []string { return nil }

@@ -41,8 +41,8 @@ var (
 	StateOnNetworkDisk = define(topicAdministration, &Kind{
 		Name:          "state-on-network-disk",
 		Severity:      Warning,
-		Meaning:       "A coordinator's data directory is on a network file system.",
-		Remedy:        "keep the state on a local disk: locks and syncs on a network file system are not reliable",
+		Meaning:       "A coordinator's data directory is on a network file system that may lose what was synced: NFS with `soft`, SMB, 9p or FUSE.",
+		Remedy:        "keep the state on a local disk, on Lustre, or on NFS that is mounted with hard",
 		IsOutsideJobs: true,
 	})
 	GPUSetupIncomplete = define(topicAdministration, &Kind{
