@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -35,20 +36,39 @@ func findCgroups(id string, companions []int, log *slog.Logger) (cgroups, error)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errNoCgroups, err)
 	}
-	return chooseCgroups(kernelFiles{}, parseCgroupMounts(mountinfo, self), id, log, companions...)
+	if systemd.IsInLoginScope() {
+		return nil, fmt.Errorf("%w: this process was started from a login", errNoCgroups)
+	}
+	mounts := parseCgroupMounts(mountinfo, self)
+	// Alone in such a scope it could make cgroups there, but the first task at its limit would end all.
+	if systemd.IsInFragileScope() && hasOnlyOurs(mounts.v2, companions) {
+		if scope, err := leaveLogin(); err == nil {
+			mounts.v2 = scope
+		}
+	}
+	return chooseCgroups(kernelFiles{}, mounts, id, log, companions...)
+}
+
+func hasOnlyOurs(cgroupDir string, companions []int) bool {
+	isOthers := func(pid int) bool { return pid != os.Getpid() && !slices.Contains(companions, pid) }
+	return !slices.ContainsFunc(listProcs(kernelFiles{}, cgroupDir), isOthers)
 }
 
 // loginTimeout bounds the talk with the user's systemd, for which a task waits.
-const loginTimeout = 10 * time.Second
+const loginTimeout = 5 * time.Second
+
+func leaveLogin() (scopeDir string, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), loginTimeout)
+	defer cancel()
+	return systemd.LeaveLogin(ctx)
+}
 
 // findLoginCgroups moves this process to a scope of its user's systemd, and makes cgroups there.
 func findLoginCgroups(id string) (cgroups, error) {
 	if !haveClone3() {
 		return nil, errNoClone3
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), loginTimeout)
-	defer cancel()
-	scope, err := systemd.LeaveLogin(ctx)
+	scope, err := leaveLogin()
 	if err != nil {
 		return nil, err
 	}

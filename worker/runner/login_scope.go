@@ -46,7 +46,7 @@ func (l *loginScope) leaveTerminal() {
 		return
 	}
 	l.askTerminal.Do(func() {
-		if systemd.IsInTerminalScope() {
+		if systemd.IsInFragileScope() {
 			l.leaving.Go(func() { l.cgroups() })
 		}
 	})

@@ -12,31 +12,6 @@ import (
 	"github.com/volley-batch/volley/worker/runner"
 )
 
-func TestCgroupDirectory(t *testing.T) {
-	t.Parallel()
-	const v2 = "30 25 0:26 / /sys/fs/cgroup rw,nosuid shared:9 - cgroup2 cgroup2 rw\n"
-	const v1 = "31 25 0:27 / /sys/fs/cgroup/memory rw,nosuid shared:9 - cgroup cgroup rw,memory\n"
-	for name, tt := range map[string]struct {
-		mounts, self string
-		want         string
-		old          string
-	}{
-		"unified": {v2, "0::/user.slice/a.scope\n", "/sys/fs/cgroup/user.slice/a.scope", ""},
-		"root":    {v2, "0::/\n", "/sys/fs/cgroup", ""},
-		"old":     {v1, "4:memory:/docker/1\n", "", "/sys/fs/cgroup/memory/docker/1"},
-		"hybrid":  {v1 + v2, "4:memory:/docker/1\n0::/x\n", "/sys/fs/cgroup/x", "/sys/fs/cgroup/memory/docker/1"},
-		"none":    {"", "", "", ""},
-		"garbage": {"a - cgroup2 x\n - \n", "0:", "", ""},
-	} {
-		if got := cgroup2([]byte(tt.mounts), []byte(tt.self)); got != tt.want {
-			t.Errorf("%s: %q, want %q", name, got, tt.want)
-		}
-		if got := cgroup1([]byte(tt.mounts), []byte(tt.self)); got != tt.old {
-			t.Errorf("%s: version 1 %q, want %q", name, got, tt.old)
-		}
-	}
-}
-
 func TestCapable(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]bool{

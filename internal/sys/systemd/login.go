@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 const (
@@ -96,15 +98,25 @@ func (p place) checkMayLeave() error {
 	return nil
 }
 
-// IsInTerminalScope reports whether this process is in a scope of its user's manager. From systemd 253 on, such a scope is
-// stopped when the kernel kills one of its processes for memory (OOMPolicy= in systemd.scope(5)).
-func IsInTerminalScope() bool { return findPlace("/").kind() == inTerminal }
+// IsInFragileScope reports whether this process is in a scope that systemd stops when the kernel kills one of its processes for
+// memory. From version 253 on, that is the default for a scope of the user's manager, unless it is delegated (OOMPolicy= in systemd.scope(5)).
+func IsInFragileScope() bool {
+	p := findPlace("/")
+	if p.kind() != inTerminal {
+		return false
+	}
+	_, notDelegated := unix.Getxattr(p.dir(p.cgroup), "user.delegate", nil)
+	return notDelegated != nil
+}
+
+// IsInLoginScope reports whether LeaveLogin has moved this process, or the one that has started it.
+func IsInLoginScope() bool { return findPlace("/").kind() == inLoginScope }
 
 // LeaveLogin moves this process from its user's login or terminal into a delegated scope of that user's manager. It returns the
 // scope's directory, which has no processes of its own, so that cgroups can be made in it. What this process starts later
 // shares that scope, and so do its present descendants if it was in a terminal. The scope ends with its last process.
 //
-// It leaves no service, and no cgroup with a limit. A logout ends nothing that it would not have ended before: see holdSession.
+// It leaves no service, and no cgroup with a limit. A logout ends nothing that it would not have ended before: see unitHolder.
 func LeaveLogin(ctx context.Context) (dir string, err error) { return leaveLogin(ctx, findPlace("/")) }
 
 func leaveLogin(ctx context.Context, from place) (dir string, err error) {
@@ -114,21 +126,19 @@ func leaveLogin(ctx context.Context, from place) (dir string, err error) {
 	if err := from.checkMayLeave(); err != nil {
 		return "", err
 	}
-	if from.kind() == inSession {
-		holder, err := holdSession()
-		if err != nil {
-			return "", err
-		}
-		// Also after an error, since systemd may have made the scope all the same.
-		defer func() { holder.holdFor(findLoginScope(from.root)) }()
+	holder, err := holdUnit()
+	if err != nil {
+		return "", err
 	}
-	if err := startLoginScope(ctx, userSocket(from.root, strconv.Itoa(from.uid))); err != nil {
+	// Also after an error, since systemd may have made the scope all the same.
+	defer func() { holder.holdFor(findLoginScope(from.root)) }()
+	if err := startLoginScope(ctx, from); err != nil {
 		return "", fmt.Errorf("ask the user's systemd for a scope: %w", err)
 	}
 	if dir = findLoginScope(from.root); dir == "" {
 		return "", errors.New("the user's systemd has not moved this process to its scope")
 	}
-	return dir, gatherInLeaf(dir, from.dir(from.cgroup))
+	return dir, gatherInLeaf(dir, from.dir(from.cgroup), holder.pid)
 }
 
 // findLoginScope returns the directory of the scope of LeaveLogin that this process is in; empty: it is in none.
@@ -141,20 +151,25 @@ func findLoginScope(root string) string {
 	return p.dir(scope)
 }
 
-func startLoginScope(ctx context.Context, socket string) error {
-	m, err := dialManager(ctx, socket)
+func startLoginScope(ctx context.Context, from place) error {
+	m, err := dialManager(ctx, userSocket(from.root, strconv.Itoa(from.uid)))
 	if err != nil {
 		return err
 	}
 	defer m.close()
 	// With the time, since a scope can outlast this process until its id is used again.
 	name := fmt.Sprintf("%s%d-%d.scope", loginScopePrefix, os.Getpid(), time.Now().Unix())
-	return m.startOwnScope(ctx, name, "Volley and its tasks")
+	var properties []property
+	if from.kind() == inTerminal { // whoever stops that unit still stops this process
+		properties = append(properties, newProperty("PartOf", []string{strings.TrimPrefix(path.Base(from.cgroup), "_")}))
+	}
+	return m.startOwnScope(ctx, name, "Volley and its tasks", properties...)
 }
 
 // gatherInLeaf moves all processes of the scope into its leaf, and the descendants of this one from the cgroup that it has
-// left. It then gives the memory controller to the scope's children.
-func gatherInLeaf(scope, left string) (err error) {
+// left, where the holder stays. It then gives the memory controller to the scope's children.
+func gatherInLeaf(scope, left string, holderPID int) error {
+	stays := func(pid string) bool { return pid == strconv.Itoa(holderPID) || isForeign(pid) }
 	leaf := filepath.Join(scope, loginLeaf)
 	if err := os.MkdirAll(leaf, 0o755); err != nil { //nolint:gosec // as the kernel's other cgroups
 		return err
@@ -163,7 +178,7 @@ func gatherInLeaf(scope, left string) (err error) {
 	for range tries {
 		// A process may have ended, and one in a session cannot be moved by its user.
 		moved := 0
-		for _, pid := range slices.Concat(listProcesses(scope), slices.DeleteFunc(listProcesses(left), isForeign)) {
+		for _, pid := range slices.Concat(listProcesses(scope), slices.DeleteFunc(listProcesses(left), stays)) {
 			if os.WriteFile(filepath.Join(leaf, "cgroup.procs"), []byte(pid), 0o600) == nil {
 				moved++
 			}

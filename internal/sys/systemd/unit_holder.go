@@ -15,17 +15,18 @@ import (
 // holderScript reads a directory, waits for the end of its input, and then until the directory is gone.
 const holderScript = `IFS= read -r scope; read -r end; while [ -d "$scope" ] && sleep 1; do :; done`
 
-// sessionHolder is a shell that stays in a login's session in the place of processes that have left it.
+// unitHolder is a shell that stays in a session's or a terminal's scope, in the place of processes that have left it.
 //
 // Without lingering, logind stops a user's manager, with all its scopes, when the user's last session has gone. After a logout a
 // session stays as long as it has a process (logind-session.c, session_may_gc). So work that was left running would end
 // ten seconds after the logout, only because it has moved to a scope. Where KillUserProcesses= ends such work, it ends the holder too.
-type sessionHolder struct {
+type unitHolder struct {
 	// input is a pipe. It is no os.File, which would be closed once nothing refers to it.
 	input int
+	pid   int
 }
 
-func holdSession() (*sessionHolder, error) {
+func holdUnit() (*unitHolder, error) {
 	read, write, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -52,11 +53,11 @@ func holdSession() (*sessionHolder, error) {
 		_ = syscall.Close(input)
 		return nil, fmt.Errorf("start a process that keeps the login open: %w", err)
 	}
-	return &sessionHolder{input}, nil
+	return &unitHolder{input: input, pid: cmd.Process.Pid}, nil
 }
 
 // holdFor lets the holder stay until this process has ended and the scope's directory is gone. Without one, it ends now.
-func (h *sessionHolder) holdFor(scopeDir string) {
+func (h *unitHolder) holdFor(scopeDir string) {
 	if scopeDir == "" {
 		_ = syscall.Close(h.input)
 		return
