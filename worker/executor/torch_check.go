@@ -30,9 +30,11 @@ func checkTorch(ctx context.Context, j *Job, prep *Prepared) {
 	}
 	var env string
 	library := j.Spec.GetGpuLibrary()
-	if built := prep.environment; built != nil && built.Dir != "" && (library == "" || library == "torch") {
-		env = built.Dir
-	} else if library == "torch" {
+	isProvided := prep.environment != nil && prep.environment.Dir != ""
+	switch {
+	case isProvided && (library == "" || library == "torch"):
+		env = prep.environment.Dir
+	case library == "torch":
 		env = findOwnEnvironment(j.Spec, prep.path)
 	}
 	if env == "" {

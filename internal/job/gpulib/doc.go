@@ -2,7 +2,7 @@
 
 // Package gpulib knows the libraries through which programs use GPUs, and which of their builds work with a driver.
 //
-// One table has PyTorch's builds by release and compute capability (torchBuilds in torch_builds.go). It needs a look at
+// One table has PyTorch's builds by release and compute capability (torch_builds.go). It needs a look at
 // each new release. Until then that release is taken to have every build that the driver could run.
 //
 // It judges an installed library by its files, and never runs it. [FindObstacle] and [ReadTorchCUDA] block on the disk.
