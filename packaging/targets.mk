@@ -97,9 +97,22 @@ vm-image:
 	@$(call install-debian,qemu-system-x86 mmdebstrap e2fsprogs)
 	@packaging/systemd/vmtest/image >/dev/null
 
+.PHONY: .bench/test-vm/volley .bench/systemd-vm/volley
+.bench/test-vm/volley .bench/systemd-vm/volley:
+	$(call build-tool,go.mod,./cmd/volley)
+
+.PHONY: test-vm
+test-vm: vm-image .bench/test-vm/volley ## Run the short part of make systemd-vm: memory in a login, a logout, an NFS home, both units
+	packaging/systemd/vmtest/run .bench/test-vm memory_in_login memory_without_systemd logout_detached home_sweep store_on_nfs
+
+# The guest uses them if its Python has the same version.
+VM_PYTHON = .bench/systemd-vm/usr/local/lib/$(shell python3 -c 'import sys; print("python%d.%d" % sys.version_info[:2])')/dist-packages
+
 # The upgrade from a release is tested too if its volley and volley-worker.service are in .bench/systemd-vm/release.
 .PHONY: systemd-vm
-systemd-vm: vm-image ## Run logins, NFS homes and the units under systemd and cgroup v2, in QEMU (Debian, root; SCENARIOS='kills user' SUITE=trixie)
-	CGO_ENABLED=0 $(GO) build -ldflags '-s -w' -o .bench/systemd-vm/volley ./cmd/volley
+systemd-vm: vm-image .bench/systemd-vm/volley ## Run logins, NFS homes and the units under systemd and cgroup v2, in QEMU (Debian, root; SCENARIOS='kills memory' SUITE=trixie)
 	CGO_ENABLED=0 $(GO) test -c -vet=off -o .bench/systemd-vm/runner.test ./worker/runner
+	rm -rf .bench/systemd-vm/usr
+	python3 -m pip install --quiet --target '$(VM_PYTHON)' --constraint python/tests/requirements.txt cloudpickle numpy pyarrow
+	cp -R python/src/volley '$(VM_PYTHON)' && python3 -m compileall -q '$(VM_PYTHON)/volley'
 	packaging/systemd/vmtest/run .bench/systemd-vm $(SCENARIOS)

@@ -14,9 +14,9 @@ skip() {
 # fail ends the scenario.
 fail() {
 	echo "FAIL $*"
-	journalctl --no-pager -o short-monotonic -n 40
-	tail -n 20 /var/lib/volley-worker/supervisor/log /home/*/worker/supervisor/log 2>/dev/null
-	systemd-cgls --no-pager -l | cut -c -150
+	journalctl --no-pager -o short-monotonic --since "@$scenario_start" | grep -v 'target\|socket\|runtime.dir' | tail -n 50
+	tail -v -n 20 /var/lib/volley-worker/supervisor/log /home/*/worker/supervisor/log {,/export}/home/*/project/.volley/background.log 2>/dev/null
+	systemd-cgls --no-pager -l | grep -v → | cut -c -150
 	exit 1
 }
 
@@ -37,3 +37,9 @@ has_lines() { [ "$(wc -l <"$1")" -ge "$2" ]; }
 has_value() { [ "$(cat "$1")" = "$2" ]; }
 is_gone() { [ ! -e "$1" ]; }
 cgroup_of() { echo "/sys/fs/cgroup$(cut -d: -f3 "/proc/$1/cgroup")"; }
+
+# oom_kill PID has the kernel's OOM killer choose that process.
+oom_kill() {
+	echo 1000 >"/proc/$1/oom_score_adj"
+	echo f >/proc/sysrq-trigger
+}

@@ -21,7 +21,19 @@ put() {
 home_of() { getent passwd "$1" | cut -d: -f6; }
 
 # without_user_systemd USER gives later logins a session, but no systemd of the user, as on many clusters.
-without_user_systemd() { systemctl mask --quiet --runtime --now "user@$(id -u "$1").service"; }
+without_user_systemd() {
+	local manager
+	manager=user@$(id -u "$1").service
+	systemctl stop "$manager" 2>/dev/null
+	systemctl mask --quiet --runtime "$manager"
+}
+
+# allow_ssh USER lets the user log in to this machine with ssh, under any name of it.
+allow_ssh() {
+	systemctl start ssh || fail 'sshd does not start'
+	printf '%s\n' 'HostName 127.0.0.1' 'StrictHostKeyChecking accept-new' 'KexAlgorithms curve25519-sha256' 'LogLevel error' | put "$1" .ssh/config
+	exits 0 "$1" 'ssh-keygen -q -t ed25519 -N "" -f .ssh/id_ed25519 && cp .ssh/id_ed25519.pub .ssh/authorized_keys'
+}
 
 # end_logins ends all that users have left running, and empties their homes.
 end_logins() {

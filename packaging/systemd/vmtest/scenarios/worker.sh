@@ -91,12 +91,6 @@ out_of_memory() {
 	ok "the task of job $1 was killed for memory; cause: $2"
 }
 
-# oom_kill PID has the kernel's OOM killer choose that process.
-oom_kill() {
-	echo 1000 >"/proc/$1/oom_score_adj"
-	echo f >/proc/sysrq-trigger
-}
-
 # crash HOW ends the worker's process, and waits until the next has taken over.
 crash() {
 	local pid before supervisor
