@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        targets: [vulncheck, test-guides, deps test-long]
+        targets: [vulncheck, test-guides, deps test-long, systemd-vm]
     uses: ./.github/workflows/debian.yml
     with:
       targets: ${{ matrix.targets }}
