@@ -222,7 +222,7 @@ func nodeStatusLabel(w *state.Worker) string {
 	switch {
 	case w.Status == state.NodeReady:
 		return "ready"
-	case w.Status == state.NodeDraining && w.Drain() != nil && len(w.Leases()) == 0:
+	case w.IsDrained():
 		return "drained"
 	case w.Status == state.NodeDraining:
 		return "draining"

@@ -149,12 +149,14 @@ func awaitResumed(ctx context.Context, s *session, n *volleyv1.Node) (string, er
 			n = nodes[i]
 		}
 	}
-	if n.GetState() != volleyv1.NodeState_NODE_STATE_DRAINING {
+	if n.GetState() != volleyv1.NodeState_NODE_STATE_DRAINING && n.GetFault() == "" {
 		return "accepts work again" + offlineSuffix(n), nil
 	}
 	why := "its worker is stopping, or its machine is about to be terminated"
 	if left := render.TimeLeft(n, time.Now()); left != "" {
 		why = "its machine is terminated " + left
+	} else if n.GetFault() != "" {
+		why = "it is closed until it is well again: " + render.Clean(n.GetFault())
 	}
 	return "", &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("node %s accepts no work: %s", render.Clean(n.GetName()), why)}
 }

@@ -30,6 +30,8 @@ STATE is the coordinator's view of the worker's session:
   LOST          silent for longer than its lease; its tasks run elsewhere
   LEFT          its worker was stopped
   NO_SESSION    seen by gossip only
+"(closed)" marks a node that has drained itself until it is well again, because no task
+can start there or its --health-check fails. A note below the table says why.
 
 GOSSIP is the other members' view: alive, suspect, dead, left, or "-" for unknown. It
 is informational; where it disagrees with STATE, a note below the table says why.
@@ -75,6 +77,14 @@ func printNodeNotes(a *app, nodes []*volleyv1.Node) {
 	for _, n := range nodes {
 		if n.GetNote() != "" {
 			a.printf("%s%s: %s\n", before, render.Clean(n.GetName()), render.Clean(n.GetNote()))
+			before = ""
+		}
+		if n.GetFault() != "" {
+			a.printf("%s%s: closed until it is well again: %s\n", before, render.Clean(n.GetName()), render.Clean(n.GetFault()))
+			before = ""
+		}
+		if text := render.MissingHomes(n); text != "" && n.GetGoneAt() == 0 {
+			a.printf("%s%s: %s\n", before, render.Clean(n.GetName()), text)
 			before = ""
 		}
 		if d := n.GetDisk(); d != nil {
@@ -128,7 +138,12 @@ func nodeListing(now time.Time) render.Listing[*volleyv1.Node] {
 			{Name: "RUNNING", Right: true, Cell: func(n *volleyv1.Node) string { return strconv.FormatUint(n.Running, 10) }},
 			{Name: "LEASED", Right: true, Cell: func(n *volleyv1.Node) string { return strconv.FormatUint(n.Leased, 10) }},
 			{Name: "SEEN", Cell: func(n *volleyv1.Node) string { return render.Ago(n.LastSeenAt, now) }},
-			{Name: "DRAIN", Sparse: true, Cell: (*volleyv1.Node).GetDrainReason},
+			{Name: "DRAIN", Sparse: true, Cell: func(n *volleyv1.Node) string {
+				if n.GetDrainReason() == n.GetFault() { // a note has it
+					return ""
+				}
+				return n.GetDrainReason()
+			}},
 			{Name: "SPOT", Sparse: true, Cell: nodeSpot},
 			{Name: "PRICE", Sparse: true, Right: true, Cell: render.Price},
 			{Name: "TAKEN", Sparse: true, Cell: func(n *volleyv1.Node) string { return render.ReclaimRate(n.GetSpotPool()) }},
@@ -191,6 +206,9 @@ func nodeState(n *volleyv1.Node, now time.Time) string {
 	text := render.Enum(n.State)
 	if n.GetDisk() != nil {
 		text += " (disk full)"
+	}
+	if n.GetFault() != "" {
+		text += " (closed)"
 	}
 	if n.DrainSince == 0 {
 		return text

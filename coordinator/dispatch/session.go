@@ -23,6 +23,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/permit"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/text"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -267,6 +268,9 @@ func (s *session) receive(ctx context.Context) error {
 	}
 }
 
+// maxFaultBytes keeps a faulty worker from filling the journal.
+const maxFaultBytes = 400
+
 // touchesPerLease is how many times within a worker's lease the engine is told that
 // the worker lives.
 const touchesPerLease = 10
@@ -390,7 +394,11 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 	// A drain request from a replaced session must not apply to the newer one,
 	// which sends its own.
 	if (m.GetDrain() || m.GetReady()) && s.isCurrent() {
-		_, err := s.d.engine.DoInOrder(ctx, &journalv1.Entry{Op: &journalv1.Entry_WorkerDrain{WorkerDrain: &journalv1.WorkerDrain{NodeId: node, Epoch: epoch, Drain: m.GetDrain()}}})
+		op := &journalv1.WorkerDrain{NodeId: node, Epoch: epoch, Drain: m.GetDrain()}
+		if m.GetDrain() {
+			op.Fault = text.Clip(m.GetFault(), maxFaultBytes)
+		}
+		_, err := s.d.engine.DoInOrder(ctx, &journalv1.Entry{Op: &journalv1.Entry_WorkerDrain{WorkerDrain: op}})
 		if err != nil && !errors.Is(err, state.ErrNotFound) {
 			return s.d.unavailable(err)
 		}

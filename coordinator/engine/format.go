@@ -69,6 +69,9 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	if state.HasStageTimes(e.GetWorkerReport()) && mayWrite(j, state.FormatStageTimes) != nil {
 		state.DropStageTimes(e.GetWorkerReport())
 	}
+	if (e.GetWorkerDrain() != nil || e.GetWorkerAccounts() != nil) && mayWrite(j, state.FormatFaults) != nil {
+		state.DropFaults(e)
+	}
 	if hasAttemptFields(e) && mayWrite(j, state.FormatAttempts) != nil {
 		dropAttemptFields(e)
 	}

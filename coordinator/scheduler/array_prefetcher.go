@@ -177,7 +177,7 @@ func (ap *arrayPrefetcher) queuedTasks(j *state.Job, w *state.Worker) uint64 {
 		return 0
 	}
 	each := r.p.firstLeases.expectedDuration(r.s, j)
-	if each == 0 || each > ap.targetUS/2 {
+	if each == 0 || each > ap.targetUS/2 || failsJobsOfUser(r.s, j, w) {
 		return 0
 	}
 	give := min(ap.targetUS/each, j.Ready(), r.p.opts.MaxLease)

@@ -84,6 +84,10 @@ func blockCauseOfNodes(s *state.State, j *state.Job, p *nodeGroup) volleyv1.Bloc
 	var held uint64
 	var anyReady, anyLargeEnough bool
 	for _, w := range s.Workers() {
+		isOnlyHomeMissing := j.Place.LacksHome(w) && j.Place.AccountRefusal(w) != ""
+		if whole := w.EmptyRoom(); isOnlyHomeMissing && w.Status != state.NodeLeft && p.countFitting(&whole) > 0 {
+			anyLargeEnough = true // as one that is lost
+		}
 		if w.Status == state.NodeLeft || !j.Place.Matches(w) {
 			// A node that refuses the job's mounts or platform is as one that is too small: more like it would not help.
 			anyReady = anyReady || w.Status == state.NodeReady && j.Place.RefusesImage(w)

@@ -5,6 +5,7 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -378,10 +379,16 @@ func explainRunnableInPool(s *state.State, j *state.Job, what, waits string, h H
 	n := surveyNodes(s, j)
 	ready, drained, could, best := n.ready, n.drained, n.largeEnough, n.best
 	switch {
+	case ready == 0 && len(n.closed) > 0:
+		n.explainWaitForClosed(what, waits, r)
 	case ready == 0 && drained > 0:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_NO_WORKERS
 		r.Reason = fmt.Sprintf("%s %s: %s %s drained, and no other is connected", what, waits, plural(uint64(drained), "node"), verb(uint64(drained), "is", "are"))
 		r.Remedy = "take one back with `volley node resume`, or start another with `volley worker`"
+	case ready == 0 && slices.ContainsFunc(s.Workers(), func(w *state.Worker) bool { return w.Fault() != "" }):
+		r.Tier = volleyv1.WaitTier_WAIT_TIER_NO_WORKERS
+		r.Reason = fmt.Sprintf("%s %s: no node takes work, and the closed ones could not run it", what, waits)
+		r.Remedy = "see `volley nodes`"
 	case ready == 0:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_NO_WORKERS
 		r.Reason = fmt.Sprintf("%s %s: no worker is connected", what, waits)

@@ -156,6 +156,9 @@ func explainMultiNodeWait(s *state.State, j *state.Job, what string, r *volleyv1
 	defer nodes.explainRefusals(r)
 	defer nodes.explainTooOld(r)
 	switch {
+	case ready == 0 && len(nodes.closed) > 0:
+		nodes.explainWaitForClosed(what, "waits", r)
+		return
 	case ready == 0:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_NO_WORKERS
 		r.Reason = fmt.Sprintf("%s waits: no worker is connected, or all are drained", what)
@@ -244,9 +247,9 @@ func (m *shortage) isRecoverable() bool {
 }
 
 // addIfRecoverable counts the worker if it cannot hold a node of the group only because it
-// is lost, ends soon, or has devices out of use.
+// is lost or closed, lacks the home, ends soon, or has devices out of use.
 func (m *shortage) addIfRecoverable(s *state.State, j *state.Job, w *state.Worker) {
-	if !j.Place.Matches(w) {
+	if !j.Place.Matches(w) && (!j.Place.LacksHome(w) || j.Place.AccountRefusal(w) == "") {
 		return
 	}
 	all, out := w.CountDevices(m.group.shape)
@@ -255,6 +258,10 @@ func (m *shortage) addIfRecoverable(s *state.State, j *state.Job, w *state.Worke
 	switch {
 	case w.Status == state.NodeLost && (m.group.countFitting(&whole) > 0 || devices):
 		m.missing = append(m.missing, fmt.Sprintf("%s is lost", w.Name()))
+	case w.Fault() != "" && m.group.countFitting(&whole) > 0:
+		m.missing = append(m.missing, w.Name()+" is closed")
+	case w.Status == state.NodeReady && j.Place.LacksHome(w) && m.group.countFitting(&whole) > 0:
+		m.missing = append(m.missing, w.Name()+" lacks the home")
 	case w.Status == state.NodeReady && w.HasFullDisk() && m.group.countFitting(&whole) > 0:
 		m.missing = append(m.missing, w.Name()+" has a full disk")
 	case w.Status == state.NodeReady && devices:

@@ -43,8 +43,12 @@ type nodeSurvey struct {
 	withUnusable                     *state.Worker
 	// lost is a lost node that could hold a task.
 	lost *state.Worker
+	// closed are the nodes that could hold a task if they had no fault.
+	closed []*state.Worker
 	// These are set once the explanation names such nodes.
-	hasToldTooOld, hasToldRefusal bool
+	hasToldTooOld, hasToldRefusal, hasToldClosed bool
+	// lacksHome is set if a node lacks only the home of the account, which may come back. refusal is then about that node.
+	lacksHome bool
 }
 
 func surveyNodes(s *state.State, j *state.Job) (n nodeSurvey) {
@@ -54,6 +58,8 @@ func surveyNodes(s *state.State, j *state.Job) (n nodeSurvey) {
 			switch {
 			case w.Status == state.NodeDraining && w.Drain() != nil:
 				n.drained++
+			case w.Fault() != "" && j.Place.Matches(w) && fits(w.EmptyRoom(), j.Shape) > 0:
+				n.closed = append(n.closed, w)
 			case w.Status == state.NodeLost && j.Place.Matches(w) && fits(w.EmptyRoom(), j.Shape) > 0:
 				n.lost = w
 			}
@@ -121,10 +127,17 @@ func (n *nodeSurvey) countDevices(w *state.Worker, j *state.Job) {
 // explainNoFit says why no node could hold a task, if the reason is not its size.
 func (n *nodeSurvey) explainNoFit(s *state.State, j *state.Job, what, waits string, r *volleyv1.ExplainJobResponse) bool {
 	switch {
+	case len(n.closed) > 0:
+		n.explainWaitForClosed(what, waits, r)
 	case n.lost != nil:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_CAPACITY
 		r.Reason = fmt.Sprintf("%s %s: each task needs %s; %s could hold one, and is lost", what, waits, formatNeeds(j), n.lost.Name())
 		r.Remedy = "bring it back, or add such a node"
+	case n.lacksHome:
+		r.Tier = volleyv1.WaitTier_WAIT_TIER_CAPACITY
+		r.Reason = fmt.Sprintf("%s %s: %s", what, waits, n.refusalText())
+		n.hasToldRefusal = true
+		r.Remedy = "ask an admin to mount the home there; the node then takes the job by itself"
 	case n.matching == 0 && n.refusing > 0:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED
 		r.Reason = fmt.Sprintf("%s %s: %s", what, waits, n.refusalText())
@@ -295,7 +308,9 @@ func (n *nodeSurvey) countAccountRefusal(j *state.Job, w *state.Worker) {
 	}
 	n.lackingAccount++
 	n.refusing++
-	if n.refusing == 1 {
+	isHomeAllItLacks := j.Place.LacksHome(w) && fits(w.EmptyRoom(), j.Shape) > 0
+	if n.refusing == 1 || (isHomeAllItLacks && !n.lacksHome) {
+		n.lacksHome = isHomeAllItLacks
 		n.refusal = fmt.Sprintf("%s cannot run tasks as the account %s: %s", w.Name(), j.Place.UnixAccount(), reason)
 		n.refusalRemedy = "ask an admin for a node that has this account, with a current worker that runs as root"
 	}
@@ -311,8 +326,29 @@ func (n *nodeSurvey) refusalText() string {
 	return fmt.Sprintf("%d nodes cannot run its image; %s", n.refusing, n.refusal)
 }
 
-// explainRefusals adds the nodes that the job's image or account rules out, unless the reason is about them already.
+func (n *nodeSurvey) closedText() string {
+	first := n.closed[0].Name() + " is closed: " + n.closed[0].Fault()
+	if len(n.closed) == 1 {
+		return first
+	}
+	return fmt.Sprintf("%d nodes are closed; %s", len(n.closed), first)
+}
+
+// explainWaitForClosed explains that only closed nodes could hold a task.
+func (n *nodeSurvey) explainWaitForClosed(what, waits string, r *volleyv1.ExplainJobResponse) {
+	r.Tier = volleyv1.WaitTier_WAIT_TIER_CAPACITY
+	r.Reason = fmt.Sprintf("%s %s: %s", what, waits, n.closedText())
+	r.Remedy = "ask an admin to repair it; it opens again by itself"
+	n.hasToldClosed = true
+}
+
+// explainRefusals adds the nodes that are closed, and those that the job's image or account rules out, unless the reason
+// is about them already.
 func (n *nodeSurvey) explainRefusals(r *volleyv1.ExplainJobResponse) {
+	if len(n.closed) > 0 && !n.hasToldClosed {
+		r.Reason += "; " + n.closedText()
+		n.hasToldClosed = true
+	}
 	if n.refusing == 0 || n.hasToldRefusal {
 		return
 	}

@@ -22,6 +22,7 @@ func explainSharedHosts(s *state.State, j *state.Job, what string, now int64, r 
 		return
 	}
 	var taken, avoided, full, rules []string
+	whose := "its tasks"
 	for _, w := range s.Workers() {
 		if w.Status != state.NodeReady || !j.Place.Matches(w) {
 			continue
@@ -30,6 +31,9 @@ func explainSharedHosts(s *state.State, j *state.Job, what string, now int64, r 
 			full = append(full, s.Launches().HostOf(w))
 		} else if len(avoided) < maxNamedObstacles && AvoidsWorker(s, j, w, now) {
 			avoided = append(avoided, s.Launches().HostOf(w))
+			if findAvoidanceOfUser(s, j, w, now) != avoidNothing {
+				whose = "the last jobs of its user"
+			}
 		}
 		if len(rules) < maxNamedObstacles {
 			rules = append(rules, describeDeviceRules(j, w)...)
@@ -58,7 +62,7 @@ func explainSharedHosts(s *state.State, j *state.Job, what string, now int64, r 
 		r.Reason += "; a full disk keeps tasks from starting on " + strings.Join(full[:min(len(full), maxNamedObstacles)], ", ") + " (see `volley nodes`, and `volley du` for the jobs that hold the space)"
 	}
 	if len(avoided) > 0 {
-		r.Reason += "; the job avoids " + strings.Join(avoided, ", ") + ", where its tasks have failed"
+		r.Reason += "; the job avoids " + strings.Join(avoided, ", ") + ", where " + whose + " have failed"
 	}
 }
 

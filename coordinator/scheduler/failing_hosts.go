@@ -36,12 +36,17 @@ const (
 	avoidAll
 )
 
-// findAvoidance avoids a host only while another does better, so a job that fails everywhere is not held up. Every wait
-// is bounded by retryWait, by a task of the job that runs elsewhere, or by a launch. now is in Unix milliseconds.
+// findAvoidance returns the strongest of the reasons to avoid the worker. now is in Unix milliseconds.
 func findAvoidance(s *state.State, j *state.Job, w *state.Worker, now int64) avoidance {
 	if avoidsFullDisk(s, j, w) {
 		return avoidAll
 	}
+	return max(findAvoidanceOfJob(s, j, w, now), findAvoidanceOfUser(s, j, w, now))
+}
+
+// findAvoidanceOfJob avoids a host only while another does better, so a job that fails everywhere is not held up. Every wait
+// is bounded by retryWait, by a task of the job that runs elsewhere, or by a launch.
+func findAvoidanceOfJob(s *state.State, j *state.Job, w *state.Worker, now int64) avoidance {
 	host := s.Launches().HostOf(w)
 	here := j.OutcomesOn(host)
 	if here.Failures == 0 && (j.NextAttempt() <= 1 || !here.HasSucceeded) {
@@ -73,6 +78,9 @@ func findAvoidance(s *state.State, j *state.Job, w *state.Worker, now int64) avo
 func isBetterHost(s *state.State, j *state.Job, w *state.Worker, than string) bool {
 	host := s.Launches().HostOf(w)
 	o := j.OutcomesOn(host)
+	if failsJobsOfUser(s, j, w) {
+		return false
+	}
 	return host != than && w.Status == state.NodeReady && !w.HasFullDisk() && (o.Failures == 0 || o.HasSucceeded && !o.IsSuspect())
 }
 

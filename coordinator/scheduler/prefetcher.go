@@ -209,6 +209,9 @@ func (pf *prefetcher) queueJobs(w *state.Worker, holders []*state.Lease, most in
 			if j.ID > lastJob || level >= pf.depthFor(j) || jobOutlivesWorker(s, j, w) {
 				return // and no later job passes it
 			}
+			if failsJobsOfUser(s, j, w) {
+				return
+			}
 			pf.queueBehind(holder, j, w)
 			if left--; len(classes[0].Jobs()) == 0 {
 				classes = classes[1:]

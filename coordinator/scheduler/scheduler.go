@@ -156,6 +156,7 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 	if all {
 		p.slowLeases.takeBack(r)
 		takeBackFromFullDisks(r)
+		takeBackFromFailingWorkers(r)
 	}
 	r.emptyIdleLeases()
 	p.rebalancer.takeBack(s, r.dirty, all, emit)

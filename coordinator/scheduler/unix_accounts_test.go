@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -68,5 +69,46 @@ func TestNodeThatLosesAnAccountGetsNoMoreTasks(t *testing.T) {
 	reportAccount(c, "there is none")
 	c.finish("w", 1, 0, 1, time.Millisecond)
 	c.want(false)
+	c.want(true)
+}
+
+func joinWithHomes(c *cluster, node string) {
+	c.must(hello(&volleyv1.Hello{NodeId: node, Name: node, Epoch: 1, JobFormat: state.FormatFaults, Capacity: &volleyv1.Resources{CpuMilli: 1000}}))
+}
+
+func reportHome(c *cluster, node string, hasHome bool) {
+	account := &volleyv1.NodeAccount{Name: "alee", HasHome: hasHome}
+	if !hasHome {
+		account.MissingHome = "/home/alee does not exist"
+	}
+	c.must(&journalv1.Entry{Op: &journalv1.Entry_WorkerAccounts{WorkerAccounts: &journalv1.WorkerAccounts{
+		NodeId: node, Epoch: 1, Session: c.st.WorkerByNode(node).Session, Accounts: &volleyv1.NodeAccounts{Accounts: []*volleyv1.NodeAccount{account}},
+	}}})
+}
+
+func TestJobWaitsForANodeWithItsHome(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, Options{})
+	waitsBecause := func(reason string) {
+		t.Helper()
+		c.want(true)
+		r := Explain(c.st, c.st.Job(1), nil)
+		if !strings.Contains(r.GetReason(), "n1 cannot run tasks as the account alee: its home /home/alee does not exist, "+reason) || r.GetTier() != volleyv1.WaitTier_WAIT_TIER_CAPACITY {
+			t.Errorf("%v, want %q", r, reason)
+		}
+	}
+	joinWithHomes(c, "n1")
+	joinWithHomes(c, "n2")
+	reportHome(c, "n1", false)
+	submitAsBoundUser(c, 2, nil)
+	waitsBecause("and n2 has not looked for it yet")
+	reportHome(c, "n2", true)
+	c.want(false, "n2: job 1 attempt 1 lease 1 parallel 1 [0 1]")
+	c.report("n2", &volleyv1.LeaseReport{LeaseId: 1, Started: []uint64{0, 1}})
+	waitsBecause("while n2 has it")
+	reportHome(c, "n1", true)
+	c.want(false, "n1: job 1 attempt 1 lease 2 parallel 1 [1 1]")
+	reportHome(c, "n1", false)
+	c.want(true, "take back: lease 2 [1 1]")
 	c.want(true)
 }

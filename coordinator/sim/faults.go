@@ -193,7 +193,11 @@ func (in *injector) drainWorker() bool {
 		return false
 	}
 	w.drained = true
-	w.session.sendRequest(&volleyv1.ConnectRequest{Drain: true})
+	m := &volleyv1.ConnectRequest{Drain: true}
+	if w.epoch%2 == 0 {
+		m.Fault = "its health check fails"
+	}
+	w.session.sendRequest(m)
 	return true
 }
 

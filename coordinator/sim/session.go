@@ -118,7 +118,7 @@ func (x *session) handleRequest(m *volleyv1.ConnectRequest) {
 		x.queueResponse(func(m *volleyv1.ConnectResponse) { m.Heartbeat = true })
 	}
 	if m.GetDrain() && c.sessions[x.workerNum] == x {
-		c.do(&journalv1.Entry{Op: &journalv1.Entry_WorkerDrain{WorkerDrain: &journalv1.WorkerDrain{NodeId: x.w.node, Drain: true}}}, nil)
+		c.do(&journalv1.Entry{Op: &journalv1.Entry_WorkerDrain{WorkerDrain: &journalv1.WorkerDrain{NodeId: x.w.node, Drain: true, Fault: m.GetFault()}}}, nil)
 	}
 	if m.GetBye() {
 		c.do(&journalv1.Entry{Op: &journalv1.Entry_WorkerLeft{WorkerLeft: &journalv1.WorkerLeft{NodeId: x.w.node, Epoch: x.epoch}}}, func(state.Result, error) { x.closeAtCoord() })

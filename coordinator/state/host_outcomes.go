@@ -36,11 +36,14 @@ func endedByItself(status string) bool { return status == reasonExited || status
 
 // noteHostOutcome counts an attempt that has just succeeded or failed on a worker. earlier are those of its task before it.
 func noteHostOutcome(launches *LaunchTable, j *Job, w *Worker, earlier []record, succeeded bool) {
+	host, now := launches.HostOf(w), launches.step.now
+	old := j.hostOutcomes[host]
+	if succeeded || old.Failures == 0 { // the further failures of a job say nothing about its user's other jobs
+		noteUserOutcome(w, j.User, succeeded, now)
+	}
 	if succeeded && j.succeeded+j.failed+1 >= j.Size {
 		return // nothing is left to place
 	}
-	host, now := launches.HostOf(w), launches.step.now
-	old := j.hostOutcomes[host]
 	next := HostOutcomes{HasSucceeded: true, LastAt: now}
 	if !succeeded {
 		next = HostOutcomes{old.HasSucceeded, old.Failures + 1, old.Disproved, cmp.Or(old.FailingSince, now), now}
@@ -57,6 +60,29 @@ func noteHostOutcome(launches *LaunchTable, j *Job, w *Worker, earlier []record,
 	if next != old {
 		j.hostOutcomes[host] = next
 	}
+}
+
+// forgetFailuresAfter, in milliseconds, keeps a user's mistakes of different hours from adding up.
+const forgetFailuresAfter = 30 * 60_000
+
+// noteUserOutcome counts the success of any task of a user, or the first failure of one of their jobs.
+func noteUserOutcome(w *Worker, user string, succeeded bool, now int64) {
+	old := w.userOutcomes[user]
+	next := HostOutcomes{HasSucceeded: true}
+	switch {
+	case succeeded:
+	case old.Failures > 0 && now-old.LastAt < forgetFailuresAfter:
+		next = HostOutcomes{Failures: old.Failures + 1, FailingSince: old.FailingSince, LastAt: now}
+	default:
+		next = HostOutcomes{Failures: 1, FailingSince: now, LastAt: now}
+	}
+	if next == old {
+		return
+	}
+	if w.userOutcomes == nil {
+		w.userOutcomes = map[string]HostOutcomes{}
+	}
+	w.userOutcomes[user] = next
 }
 
 // WarnOfFailingHosts names the hosts on which attempts of a job fail far more often than on the others. It reads

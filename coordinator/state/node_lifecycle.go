@@ -65,9 +65,11 @@ func (nl *nodeLifecycle) hello(h *volleyv1.Hello, launch *volleyv1.Launch) (Resu
 	restarted := w.Epoch != h.GetEpoch()
 	if restarted {
 		w.unixAccounts = nodeAccounts{}
+		w.userOutcomes = nil
 	}
 	if restarted || w.isAway() {
 		w.leaving = false
+		w.fault = ""
 	}
 	w.goneAt = 0
 	nl.spot.addUptime(w, nl.step.now)
@@ -200,6 +202,8 @@ func (nl *nodeLifecycle) workerGone(node string, epoch uint64, at int64, status 
 	nl.setEndsAt(w, 0)
 	nl.workers.setStatus(w, status)
 	w.leaving, w.goneAt = false, at
+	w.fault = ""
+	w.userOutcomes = nil
 	if status == NodeLost {
 		nl.step.emit(LostEffect{Worker: w.Num})
 	}
@@ -211,13 +215,20 @@ func (nl *nodeLifecycle) workerGone(node string, epoch uint64, at int64, status 
 	return Result{Worker: w.Num}, nil
 }
 
+// FormatFaults adds why a worker has closed its node, and which homes a node has.
+const FormatFaults = 11
+
 // workerDrain records that a worker process wants no more work, or wants some again.
 func (nl *nodeLifecycle) workerDrain(op *journalv1.WorkerDrain) (Result, error) {
 	w := nl.workers.byNodeID(op.GetNodeId())
 	if w == nil || w.isAway() || op.GetEpoch() != 0 && op.GetEpoch() != w.Epoch {
 		return Result{}, fmt.Errorf("worker %q: %w", op.GetNodeId(), ErrNotFound)
 	}
+	if op.GetFault() != "" && !op.GetDrain() {
+		return Result{}, fmt.Errorf("worker %q: %w: it has a fault and takes work", w.Name(), ErrInvalid)
+	}
 	w.leaving = op.GetDrain()
+	w.fault = op.GetFault()
 	nl.workers.setStatus(w, w.connectedStatus())
 	nl.workers.dirty.add(w.Num)
 	return Result{Worker: w.Num}, nil
@@ -523,7 +534,7 @@ func (nl *nodeLifecycle) restore(m *journalv1.SnapshotWorker) error {
 	w := &Worker{
 		Hello: m.GetHello(), Epoch: m.GetEpoch(), Session: m.GetSession(), Status: NodeLost, Connected: m.GetConnected(),
 		Capacity: Shape{CPUMilli: c.GetCpuMilli(), Memory: c.GetMemoryBytes()},
-		drain:    readDrain(m.GetDrain()), leaving: m.GetLeaving(), goneAt: m.GetGone(),
+		drain:    readDrain(m.GetDrain()), leaving: m.GetLeaving(), goneAt: m.GetGone(), fault: m.GetFault(),
 		spotSince: m.GetCounted(), reclaimed: m.GetTaken(), unixAccounts: newNodeAccounts(m.GetUnixAccounts()),
 	}
 	nl.workers.add(w, w.NodeID())

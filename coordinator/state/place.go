@@ -118,15 +118,21 @@ func (p *Place) UnixAccount() string { return p.unixAccount }
 
 // lacksAccount is false for a PlannedWorker, whose accounts nobody knows yet.
 func (p *Place) lacksAccount(w *Worker) bool {
-	return p.unixAccount != "" && w.pools != nil && refusalOfAccount(w, p.unixAccount) != ""
+	if p.unixAccount == "" || w.pools == nil {
+		return false
+	}
+	return refusalOfAccount(w, p.unixAccount) != "" || p.LacksHome(w)
 }
+
+// LacksHome reports whether the worker lacks the home of the job's Unix account, while another has it.
+func (p *Place) LacksHome(w *Worker) bool { return holderOfMissingHome(w, p.unixAccount) != nil }
 
 // AccountRefusal says why the job's Unix account alone keeps the worker from running the tasks, or returns "".
 func (p *Place) AccountRefusal(w *Worker) string {
 	if !p.lacksAccount(w) || !p.matchesWithoutAccount(w) {
 		return ""
 	}
-	return refusalOfAccount(w, p.unixAccount)
+	return cmp.Or(refusalOfAccount(w, p.unixAccount), describeMissingHome(w, p.unixAccount))
 }
 
 // namedOrChosenPool is the one that was chosen, or that the job names; empty: neither.

@@ -153,7 +153,8 @@ func (a args) entry(s *script, cmd string) *journalv1.Entry {
 	case "left":
 		return &journalv1.Entry{Op: &journalv1.Entry_WorkerLeft{WorkerLeft: &journalv1.WorkerLeft{NodeId: a.pos[0], Epoch: a.numOf("epoch", a.epoch(s))}}}
 	case "drain":
-		return &journalv1.Entry{Op: &journalv1.Entry_WorkerDrain{WorkerDrain: &journalv1.WorkerDrain{NodeId: a.pos[0], Drain: !a.flag("off"), Epoch: a.numOf("epoch", 0)}}}
+		fault, _ := a.get("fault")
+		return &journalv1.Entry{Op: &journalv1.Entry_WorkerDrain{WorkerDrain: &journalv1.WorkerDrain{NodeId: a.pos[0], Drain: !a.flag("off"), Fault: fault, Epoch: a.numOf("epoch", 0)}}}
 	case "machine":
 		return &journalv1.Entry{Op: &journalv1.Entry_WorkerMachine{WorkerMachine: a.workerMachine(s)}}
 	case "nodedrain":

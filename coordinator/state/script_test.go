@@ -188,6 +188,9 @@ const epochMS = 1_000_000
 
 func drainWords(w *Worker) string {
 	d := w.Drain()
+	if w.Fault() != "" {
+		return " (closed: " + w.Fault() + ")"
+	}
 	if d == nil {
 		return ""
 	}

@@ -221,6 +221,9 @@ func (s *State) Replay(e *journalv1.Entry, stamp uint32) error {
 	if stamp < FormatFindings {
 		DropFindings(e.GetWorkerReport())
 	}
+	if stamp < FormatFaults {
+		DropFaults(e)
+	}
 	if stamp < FormatBills {
 		DropBills(e.GetWorkerReport())
 	}

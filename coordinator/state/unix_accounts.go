@@ -81,24 +81,29 @@ func (b *AccountBindings) restore(m *journalv1.SnapshotAccess) {
 // nodeAccounts is what a worker process has last said of its Unix accounts. It is replaced, never written to.
 type nodeAccounts struct {
 	report   *volleyv1.NodeAccounts
-	refusals map[string]string // by account; empty: it runs tasks as that account
+	byName   map[string]*volleyv1.NodeAccount
+	// withoutHome are the accounts whose homes it lacks.
+	withoutHome []string
 }
 
 func newNodeAccounts(report *volleyv1.NodeAccounts) (n nodeAccounts) {
 	if len(report.GetAccounts()) == 0 {
 		return n
 	}
-	n = nodeAccounts{report: report, refusals: map[string]string{}}
+	n = nodeAccounts{report: report, byName: map[string]*volleyv1.NodeAccount{}}
 	for _, a := range report.GetAccounts() {
-		n.refusals[a.GetName()] = a.GetRefusal()
+		n.byName[a.GetName()] = a
+		if a.GetMissingHome() != "" {
+			n.withoutHome = append(n.withoutHome, a.GetName())
+		}
 	}
 	return n
 }
 
 // refusalOfAccount says why a worker cannot run tasks as an account, or returns "".
 func refusalOfAccount(w *Worker, account string) string {
-	if refusal, isKnown := w.unixAccounts.refusals[account]; isKnown {
-		return refusal
+	if a := w.unixAccounts.byName[account]; a != nil {
+		return a.GetRefusal()
 	}
 	if workerneed.FormatOf(w.Hello) < FormatUnixAccounts {
 		return "its version of volley is too old"
@@ -114,6 +119,6 @@ func applyWorkerAccounts(workers *workerTable, op *journalv1.WorkerAccounts) (Re
 	}
 	w.unixAccounts = newNodeAccounts(op.GetAccounts())
 	workers.free.changes++
-	workers.dirty.add(w.Num)
+	workers.dirty.add(w.Num) // others that have waited for this answer get their tasks in the next full plan
 	return Result{Worker: w.Num}, nil
 }

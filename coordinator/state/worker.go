@@ -53,6 +53,10 @@ type Worker struct {
 	drain *Drain
 	// leaving: the worker process asked for no more work.
 	leaving bool
+	// fault is what is wrong with the node, if that is why it is leaving.
+	fault string
+	// userOutcomes is by user, and counts jobs where those of a job count attempts. It ends with the process.
+	userOutcomes map[string]HostOutcomes
 	// goneAt is when the worker was lost or left, in Unix milliseconds, see GoneAt.
 	goneAt int64
 	// endsAt is until when tasks may run on the machine, in Unix milliseconds; 0: no end
@@ -180,6 +184,28 @@ func (w *Worker) connectedStatus() NodeStatus {
 // Drain of the worker's node; nil: it is not drained.
 func (w *Worker) Drain() *Drain { return w.drain }
 
+// Fault says why the worker has closed its node; empty: it has not.
+func (w *Worker) Fault() string { return w.fault }
+
+// IsDrained reports whether the node is out of use, for an operator or for a fault, and has no work left.
+func (w *Worker) IsDrained() bool {
+	isOutOfUse := w.drain != nil || w.fault != ""
+	return w.Status == NodeDraining && isOutOfUse && len(w.leases) == 0
+}
+
+// OutcomesOfUser is how the jobs of a user have lately fared here. Each job adds one to Failures at most.
+func (w *Worker) OutcomesOfUser(user string) HostOutcomes { return w.userOutcomes[user] }
+
+// MayFailUsers reports whether the worker lacks a home, or is suspect to a user.
+func (w *Worker) MayFailUsers() bool {
+	for _, o := range w.userOutcomes {
+		if o.IsSuspect() {
+			return true
+		}
+	}
+	return len(w.unixAccounts.withoutHome) > 0
+}
+
 // stopping reports whether tasks that the worker reports as killed were killed for its drain.
 func (w *Worker) stopping() bool { return w.drain != nil && w.drain.Stopping }
 
@@ -306,10 +332,13 @@ func (w *Worker) Proto(s *State) *volleyv1.Node {
 	if d := w.drain; d != nil {
 		p.DrainSince, p.DrainDeadlineAt, p.DrainReason, p.DrainStopping = d.Since, d.Deadline(), d.Reason, d.Stopping
 	}
+	p.Fault = w.fault
+	p.DrainReason = cmp.Or(p.DrainReason, w.fault)
+	p.MissingHomes = countMissingHomes(w)
 	switch {
 	case w.Status == NodeReady:
 		p.State = volleyv1.NodeState_NODE_STATE_READY
-	case w.Status == NodeDraining && w.drain != nil && len(w.leases) == 0:
+	case w.IsDrained():
 		p.State = volleyv1.NodeState_NODE_STATE_DRAINED
 	case w.Status == NodeDraining:
 		p.State = volleyv1.NodeState_NODE_STATE_DRAINING

@@ -24,6 +24,7 @@ type workerTable struct {
 	dirty numberSet
 	// pools is passed on to each Worker.
 	pools *PoolTable
+	homes homeCache
 }
 
 func newWorkerTable() workerTable {
@@ -198,7 +199,7 @@ func (t *workerTable) snapshot() (list []*journalv1.SnapshotWorker) {
 		list = append(list, &journalv1.SnapshotWorker{
 			Hello: w.Hello, Epoch: w.Epoch, Status: uint32(w.Status), Connected: w.Connected, Session: w.Session,
 			Drain: w.drain.snapshot(), Leaving: w.leaving, Gone: w.goneAt, Devices: w.deviceTable.snapshot(w.Hello),
-			Ends: w.endsAt, Counted: w.spotSince, Taken: w.reclaimed, UnixAccounts: w.unixAccounts.report,
+			Ends: w.endsAt, Counted: w.spotSince, Taken: w.reclaimed, UnixAccounts: w.unixAccounts.report, Fault: w.fault,
 		})
 	}
 	return list
@@ -221,6 +222,8 @@ func (t *workerTable) check() error {
 			return fmt.Errorf("worker %s is away and holds %d leases", w.Name(), len(w.leases))
 		case !w.isAway() && w.Status != w.connectedStatus():
 			return fmt.Errorf("worker %s: status %d, its drain says %d", w.Name(), w.Status, w.connectedStatus())
+		case w.fault != "" && !w.leaving:
+			return fmt.Errorf("worker %s has a fault, and has not asked for no more work", w.Name())
 		case w.Status == NodeGone && w.drain != nil:
 			return fmt.Errorf("worker %s is forgotten and drained", w.Name())
 		case t.byNode[w.NodeID()] != w.Num:

@@ -142,6 +142,9 @@ func countNodes(r *Report, nodes []*volleyv1.Node) {
 	names := map[volleyv1.NodeState][]string{}
 	ready := 0
 	for _, n := range nodes {
+		if n.GetFault() != "" { // it is among the problems
+			continue
+		}
 		names[n.GetState()] = append(names[n.GetState()], render.Clean(n.GetName()))
 		if n.GetState() == volleyv1.NodeState_NODE_STATE_READY && n.GetDisk() == nil {
 			ready++

@@ -83,7 +83,7 @@ func checkOfKind(kind string) string {
 		return "store"
 	case finding.NodeDiskFull:
 		return "disk"
-	case finding.NodeLost, finding.SpotNodeLost, finding.NodeDisconnected, finding.NoReadyNode, finding.NodeNameShared:
+	case finding.NodeLost, finding.SpotNodeLost, finding.NodeDisconnected, finding.NoReadyNode, finding.NodeNameShared, finding.NodeClosed, finding.NodeLacksHomes:
 		return "nodes"
 	case finding.NodeVersionDiffers:
 		return "version"

@@ -106,6 +106,15 @@ func describeStuckDrain(f *Facts, n Node) string {
 	return fmt.Sprintf("its deadline was %s, and %s still there", render.Ago(n.GetDrainDeadlineAt(), f.Now), tasks)
 }
 
+func describeFault(_ *Facts, n Node) string {
+	if n.GetFault() != "" {
+		return "it is closed: " + n.GetFault()
+	}
+	return ""
+}
+
+func describeMissingHomes(_ *Facts, n Node) string { return render.MissingHomes(n.Node) }
+
 func describeFullNodeDisk(_ *Facts, n Node) string {
 	if n.GetDisk() != nil {
 		return "its disk is full, so it starts no task: " + render.DiskShortage(n.GetDisk())

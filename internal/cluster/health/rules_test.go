@@ -68,6 +68,8 @@ func TestRules(t *testing.T) {
 		{"node that has left", "", func(f *Facts) { f.Nodes[0].State = volleyv1.NodeState_NODE_STATE_LEFT }},
 		{"no session", "node-disconnected a", func(f *Facts) { f.Nodes[0].State = volleyv1.NodeState_NODE_STATE_DISCONNECTED }},
 		{"no nodes", "no-ready-node", func(f *Facts) { f.Nodes = nil }},
+		{"closed node", "node-closed a", func(f *Facts) { f.Nodes[0].Fault = "its health check fails:\nno /data" }},
+		{"homes", "node-lacks-homes a", func(f *Facts) { f.Nodes[0].MissingHomes = 2 }},
 		{"full node", "node-disk-full a", func(f *Facts) { f.Nodes[0].Disk = &volleyv1.DiskShortage{Path: "/data"} }},
 		{"store of a node", "node-store-failing a", func(f *Facts) { f.Nodes[0].StoreError = strings.Repeat("denied\n", 1000) }},
 		{"transfers", "transfers-stalled a", func(f *Facts) { f.Nodes[0].StalledTasks = 1 }},

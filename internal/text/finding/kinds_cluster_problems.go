@@ -33,6 +33,20 @@ var (
 		Remedy:        "repair it, restart its worker and run `volley gpu uncordon UUID`; until then, `volley gpu cordon UUID` takes it off this list",
 		IsOutsideJobs: true,
 	})
+	NodeClosed = define(topicClusterProblems, &Kind{
+		Name:          "node-closed",
+		Severity:      Critical,
+		Meaning:       "A node takes no work, because no task can start there or its `--health-check` fails.",
+		Remedy:        "repair it; it then takes work again by itself",
+		IsOutsideJobs: true,
+	})
+	NodeLacksHomes = define(topicClusterProblems, &Kind{
+		Name:          "node-lacks-homes",
+		Severity:      Warning,
+		Meaning:       "A node lacks home directories that other nodes have, and gets no tasks of their accounts.",
+		Remedy:        "mount the homes there; it then takes those tasks again by itself",
+		IsOutsideJobs: true,
+	})
 	NodeDiskFull = define(topicClusterProblems, &Kind{
 		Name:          "node-disk-full",
 		Severity:      Critical,

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package scheduler
+
+import (
+	"math"
+	"slices"
+
+	"github.com/volley-batch/volley/coordinator/state"
+)
+
+// longestUserPause, in milliseconds, is how soon a repaired node gets a user's waiting jobs again at the latest.
+const longestUserPause = 10 * 60_000
+
+// failsJobsOfUser reports whether the last jobs of the job's user have all failed on the worker, and nothing says that
+// this one is different.
+func failsJobsOfUser(s *state.State, j *state.Job, w *state.Worker) bool {
+	return w.OutcomesOfUser(j.User).IsSuspect() && !j.OutcomesOn(s.Launches().HostOf(w)).HasSucceeded
+}
+
+// findAvoidanceOfUser keeps a job from finding out by itself what the user's other jobs have found. After a pause the worker
+// gets one task as a trial, whose success ends the matter.
+func findAvoidanceOfUser(s *state.State, j *state.Job, w *state.Worker, now int64) avoidance {
+	if !failsJobsOfUser(s, j, w) {
+		return avoidNothing
+	}
+	here := w.OutcomesOfUser(j.User)
+	trialAt := here.LastAt + userPause(here, j.Created)
+	switch {
+	case now >= trialAt+leastPause, !hasBetterHostForUser(s, j, s.Launches().HostOf(w)):
+		return avoidNothing
+	case now < trialAt, runsJobOfUser(s, w, j.User):
+		return avoidAll
+	}
+	return avoidAllButOne
+}
+
+// userPause is short for a job that was submitted after the last failure, since the user may have mended the cause.
+func userPause(here state.HostOutcomes, submitted int64) int64 {
+	if submitted > here.LastAt {
+		return leastPause
+	}
+	return min(max(leastPause, pauseFactor*(here.LastAt-here.FailingSince)), longestUserPause)
+}
+
+// hasBetterHostForUser reports whether another host is worth waiting for. One that is busy and has not shown that it does
+// better counts only while a single host fails: if several do, the jobs are the likelier cause.
+func hasBetterHostForUser(s *state.State, j *state.Job, than string) bool {
+	needs := classNeeds{key: state.ClassKey{Shape: j.Shape}, place: &j.Place, taskEnd: taskEndIfStarted(s, j)}
+	needs.keepsOffDevices = j.Shape.GPU == 0 && s.KeepsOffDevices(j.Spec.GetQueue(), j.Shape, &j.Place)
+	var hasUntried, failsElsewhere bool
+	visits := 0
+	for _, w := range s.Workers() {
+		if w.Status != state.NodeReady || !needs.fitsOn(w) || !s.Quotas().AllowsWorker(j, j.Shape, w) {
+			continue
+		}
+		switch {
+		case !isBetterHost(s, j, w, than):
+			failsElsewhere = failsElsewhere || (failsJobsOfUser(s, j, w) && s.Launches().HostOf(w) != than)
+		case w.OutcomesOfUser(j.User).HasSucceeded, fits(w.Room(), j.Shape) > 0, runsJobOfUser(s, w, j.User):
+			return true
+		default:
+			hasUntried = true
+		}
+		visits++
+		if visits == maxIdleVisits {
+			break
+		}
+	}
+	return hasUntried && !failsElsewhere
+}
+
+func runsJobOfUser(s *state.State, w *state.Worker, user string) bool {
+	return slices.ContainsFunc(w.Leases(), func(id uint64) bool { return s.Job(s.Lease(id).Job).User == user })
+}
+
+// takeBackFromFailingWorkers asks for the tasks that would only fail in their turn: those of a user whose home the worker has
+// lost, and the jobs that are queued behind a user's failing ones. It is called in full plans.
+func takeBackFromFailingWorkers(r *round) {
+	for _, num := range r.dirty {
+		w := r.s.Worker(num)
+		if !w.MayFailUsers() {
+			continue
+		}
+		for _, id := range slices.Backward(slices.Clone(w.Leases())) {
+			l := r.s.Lease(id)
+			j := r.s.Job(l.Job)
+			isAvoided := j.Queued() && findAvoidanceOfUser(r.s, j, w, r.now()) != avoidNothing
+			if j.MultiNode() == nil && (isAvoided || j.Place.LacksHome(w)) {
+				takeBackUnstarted(l, math.MaxUint64, r.emit)
+			}
+		}
+	}
+}
