@@ -25,6 +25,8 @@ import (
 	"github.com/volley-batch/volley/worker/executor"
 	"github.com/volley-batch/volley/worker/gpu"
 	"github.com/volley-batch/volley/worker/internal/answers"
+	"github.com/volley-batch/volley/worker/internal/healthcheck"
+	"github.com/volley-batch/volley/worker/internal/nodeaccounts"
 	"github.com/volley-batch/volley/worker/peer"
 	"github.com/volley-batch/volley/worker/saver"
 	"github.com/volley-batch/volley/worker/tasksample"
@@ -192,6 +194,7 @@ func (a *Agent) wireParts() {
 		gate:  startGate{cfg: cfg, log: log, core: a.core, link: link},
 		total: total, free: total, jobs: make(map[uint64]*job),
 	}
+	sched.faults = nodeFaults{sched: sched, isUnchecked: cfg.HealthCheck != "", ofSlots: map[int]string{}}
 	sched.starts.Wake = a.reports.wake
 	sched.multiNode = &multiNodeJobs{mu: mu, log: log, core: a.core, link: link, mayStart: sched.mayStartRanks, onEnd: sched.forgetMultiNode}
 	a.permits = newPermits(mu, log, a.core, link, sched)
@@ -209,7 +212,7 @@ func (a *Agent) wireParts() {
 	a.connector = &connector{
 		cfg: cfg, mu: mu, log: log, core: a.core, dir: a.dir, guard: wire.NewGuard(log), link: link,
 		sched: sched, reports: a.reports, permits: a.permits, machine: a.machine, gossip: a.gossip, heartbeat: a.heartbeat,
-		devs: a.devs, sampler: a.sampler, peers: &a.peers, images: a.images,
+		devs: a.devs, sampler: a.sampler, peers: &a.peers, images: a.images, homes: nodeaccounts.NewHomes(),
 	}
 }
 
@@ -335,6 +338,9 @@ func (a *Agent) Run(ctx context.Context) error {
 	wg.Go(func() { a.devs.Run(inner) })
 	if a.cfg.OutputStore != "" {
 		wg.Go(func() { a.connector.storeCheck.Run(inner, a.cfg.Store, storeCheckInterval) })
+	}
+	if a.cfg.HealthCheck != "" {
+		wg.Go(func() { healthcheck.Run(inner, a.cfg.HealthCheck, a.sched.faults.noteCheck) })
 	}
 	if a.cfg.HTTP != "" {
 		wg.Go(func() { a.metrics.serve(inner) })

@@ -109,6 +109,11 @@ type Config struct {
 	// process, which is cheaper for short tasks, and the supervisor is started only when a job needs it.
 	// Apart is called once per job, in a goroutine of its own. Default: all jobs.
 	Apart func(job uint64) bool
+	// HealthCheck is a shell command that runs again and again, and closes the node while it fails. Default: none.
+	HealthCheck string
+	// ClosesWhenStartsFail closes the node while it can start no task of any job, so that tasks wait or go elsewhere. It is for
+	// nodes that an operator looks after. Default: such tasks fail.
+	ClosesWhenStartsFail bool
 	// Machine is the operator's description of the machine.
 	Machine Machine
 	// Notices configures the sources of notices that the machine is about to end. Default: none.

@@ -26,6 +26,7 @@ import (
 	"github.com/volley-batch/volley/worker/core"
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/executor"
+	"github.com/volley-batch/volley/worker/internal/nodeaccounts"
 	"github.com/volley-batch/volley/worker/internal/taskmetrics"
 	"github.com/volley-batch/volley/worker/logs"
 	"github.com/volley-batch/volley/worker/tasksample"
@@ -82,6 +83,7 @@ type connector struct {
 	heartbeat *supervisorHeartbeat
 	peers     *peerServer
 	images    *imageSharer
+	homes     *nodeaccounts.Homes
 	devs      *devices.Manager
 	sampler   *tasksample.Sampler
 	procs     *executor.Processes // nil with Config.Executor
@@ -154,7 +156,7 @@ func (c *connector) runSession(ctx context.Context, timeout time.Duration) (welc
 	if first.GetWelcome() == nil {
 		return false, errors.New("the coordinator's first message is not a Welcome")
 	}
-	s := newSession(conn, stream, cancel)
+	s := newSession(conn, stream, cancel, c.homes)
 	s.lacksGPUNumbers, s.imageSupport = !hello.GetKnowsGpuNumbers(), hello.GetImages()
 	s.blobDir = first.GetWelcome().GetBlobDir()
 	s.images = c.images.connect() // before any grant: the coordinator delays pulls for what the first report waits for
@@ -186,7 +188,7 @@ func (c *connector) runSession(ctx context.Context, timeout time.Duration) (welc
 	var wg sync.WaitGroup
 	wg.Go(func() { s.checkLoop(ctx, c.log) })
 	if c.procs != nil {
-		wg.Go(func() { s.accounts.Run(ctx, c.procs.CheckAccount, s.wakeWriter) })
+		wg.Go(func() { s.accounts.Run(ctx, c.procs.LookUpAccount, s.wakeWriter) })
 		wg.Go(func() {
 			taskmetrics.SendLive(ctx, c.sched.appendTrackers, func(u []*volleyv1.HistoryUpdate) { s.sendMetrics(ctx, u) })
 		})
@@ -339,9 +341,17 @@ func (c *connector) writeLoop(ctx context.Context, s *session) error {
 	store := c.cfg.OutputStore
 	var disk *volleyv1.DiskShortage // last sent
 	sentStoreError := ""
+	sentFault := ""
 	for {
-		report, drain, ask := c.nextReport(sentDrain)
+		report, drain, fault, ask := c.nextReport(sentDrain)
 		m := &volleyv1.ConnectRequest{Drain: drain && !sentDrain, Ready: !drain && sentDrain, Heartbeat: ask, LeaseUses: c.permits.takeUseReports(), OutputStore: store}
+		if drain && fault != sentFault {
+			m.Drain = true
+		}
+		if m.GetDrain() {
+			m.Fault = fault
+		}
+		sentFault = fault
 		m.GangReady, m.LeavingGangs = c.sched.multiNode.takeReports()
 		m.Machine, m.Disk = c.machine.takeReport(), c.sched.diskNews(disk)
 		select {
@@ -429,17 +439,23 @@ func (c *connector) writeLoop(ctx context.Context, s *session) error {
 	}
 }
 
-// nextReport returns the next report to send, if any, whether the worker wants no more work, and whether a
+// nextReport returns the next report to send, if any, whether the worker wants no more work, the fault of its node, and whether a
 // heartbeat is needed. A drain is sent before any report: the coordinator handles the report of a message
 // first, and would grant the tasks that it hands back to this worker again.
-func (c *connector) nextReport(sentDrain bool) (r *core.Report, drain, heartbeat bool) {
+func (c *connector) nextReport(sentDrain bool) (r *core.Report, drain bool, fault string, heartbeat bool) {
 	now := c.cfg.boot()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if drain = c.link.drain || c.machine.leaving; !drain || sentDrain {
+	drain = c.wantsNoWork()
+	if !drain || sentDrain {
 		r = c.core.NextReport(now)
 	}
-	return r, drain, c.core.HeartbeatWanted()
+	return r, drain, c.sched.faults.current, c.core.HeartbeatWanted()
+}
+
+// wantsNoWork is called under mu.
+func (c *connector) wantsNoWork() bool {
+	return c.link.drain || c.machine.leaving || c.sched.faults.current != ""
 }
 
 // mustSendReady reports whether a new session has to revoke a drain. One that an earlier session sent
@@ -448,7 +464,7 @@ func (c *connector) nextReport(sentDrain bool) (r *core.Report, drain, heartbeat
 func (c *connector) mustSendReady() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.machine.wasLeaving && !c.link.drain && !c.machine.leaving
+	return (c.machine.wasLeaving || c.sched.faults.wasClosed) && !c.wantsNoWork()
 }
 
 // isRefusal reports whether retrying cannot help.

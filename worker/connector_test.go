@@ -28,7 +28,7 @@ func TestRPCErrorText(t *testing.T) {
 
 func TestNewQuestionReplacesUnsentOne(t *testing.T) {
 	t.Parallel()
-	k := &link{mu: &stateLock{}, session: newSession(nil, nil, nil)}
+	k := &link{mu: &stateLock{}, session: newSession(nil, nil, nil, nil)}
 	k.askUnneeded([]uint64{2})
 	k.askUnneeded([]uint64{2, 3})
 	if jobs := (<-k.session.leftJobs).GetJobs(); len(jobs) != 2 {

@@ -80,6 +80,7 @@ type scheduler struct {
 	allocation          allocation
 	diskShortage        *volleyv1.DiskShortage // a disk is nearly full
 	replacingSupervisor bool
+	faults              nodeFaults
 }
 
 // addJobs records jobs and starts to prepare them. A spec is sent again after a reconnect, and differs only after
@@ -243,7 +244,8 @@ func (sc *scheduler) grant(g *volleyv1.Grant) {
 		return
 	}
 	l := held.Data
-	if err := sc.acceptGrant(l, g); err != nil || sc.stopping || sc.allocation.isTaken {
+	refusesWork := sc.stopping || sc.allocation.isTaken || sc.faults.current != ""
+	if err := sc.acceptGrant(l, g); err != nil || refusesWork {
 		if err != nil {
 			sc.log.Error("handing back tasks that cannot run on this node", "lease", l.ID(), "job", g.GetJob(), "error", err)
 		}
@@ -411,7 +413,8 @@ func (sc *scheduler) startTasks() {
 
 // mayStartTasks reports whether nothing keeps all tasks from starting.
 func (sc *scheduler) mayStartTasks() bool {
-	return !sc.stopping && !sc.allocation.isTaken && sc.diskShortage == nil && !sc.replacingSupervisor
+	isFit := sc.diskShortage == nil && !sc.replacingSupervisor && sc.faults.allowsStarts()
+	return isFit && !sc.stopping && !sc.allocation.isTaken
 }
 
 // wakeStarved has the warm programs that wait for a further task try again, if their leases have one.

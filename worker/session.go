@@ -62,13 +62,13 @@ type session struct {
 	tasks   tasksample.Diff
 }
 
-func newSession(conn grpc.ClientConnInterface, stream volleyv1.WorkerService_ConnectClient, cancel context.CancelFunc) *session {
+func newSession(conn grpc.ClientConnInterface, stream volleyv1.WorkerService_ConnectClient, cancel context.CancelFunc, homes *nodeaccounts.Homes) *session {
 	s := &session{
 		stream:   stream,
 		api:      conn,
 		outputs:  volleyv1.NewOutputServiceClient(conn),
 		cancel:   cancel,
-		accounts: nodeaccounts.NewReporter(),
+		accounts: nodeaccounts.NewReporter(homes),
 		wakeup:   make(chan struct{}, 1),
 		probes:   make(chan struct{}, 1),
 		checks:   make(chan struct{}, 1),

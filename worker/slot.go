@@ -47,10 +47,15 @@ func (s *slot) loop() {
 	var r Result
 	runner := s.newRunner(&r)
 	defer runner.Close()
+	processes, _ := runner.(*executor.Slot) // nil with Config.Executor
+	var blame blameFinder
 	for first := s.adopted != nil || s.rescue != nil; ; first = false {
 		if !first {
 			r = Result{}
 			runner.Run(&s.task, &r)
+			if processes != nil {
+				blame.examine(s, processes, &r)
+			}
 		}
 		if r.Abandoned {
 			s.sched.abandonTask()
@@ -60,7 +65,10 @@ func (s *slot) loop() {
 			r.StartedAt = time.Now().Add(-r.Duration)
 		}
 		s.isEndedBySlurm = s.sched.cfg.Launch != "" && endsWithAllocation(s.task.Spec) && askSlurm(s.sched.log).applyTo(&r)
-		if !s.sched.finishTask(s, &r, runner.Warm()) && !s.awaitTask(runner) {
+		if s.sched.finishTask(s, &r, runner.Warm()) {
+			continue
+		}
+		if !blame.awaitRepair(s, processes) || !s.awaitTask(runner) {
 			return
 		}
 	}

@@ -27,6 +27,8 @@ type launcher interface {
 	// prepare begins the attempt's output in out, and does everything else that is possible before the
 	// task has its permit. After an error no output has begun.
 	prepare(c *execution, spec *runner.Spec, out *output.Slot) error
+	// prepareTrial is prepare for a process that belongs to no task and has no output.
+	prepareTrial(spec *runner.Spec) error
 	// start starts what was prepared. The process must be waited for before the next prepare.
 	start() (process, error)
 	// hidesNodes reports whether its processes are kept from the device nodes in runner.Limits.Hidden.
@@ -77,6 +79,12 @@ func (l *localLauncher) prepare(c *execution, spec *runner.Spec, out *output.Slo
 	spec.Stdout, spec.Stderr, err = out.Begin(c.outputRef())
 	l.spec = spec
 	return err
+}
+
+func (l *localLauncher) prepareTrial(spec *runner.Spec) error {
+	spec.Confine = l.sandbox.confine
+	l.spec = spec
+	return l.sandbox.err
 }
 
 func (l *localLauncher) start() (process, error) {
@@ -200,6 +208,12 @@ func (l *supervisedLauncher) prepare(c *execution, spec *runner.Spec, out *outpu
 		Seq: l.sup.NextSeq(), Record: &l.record, Spec: *spec, Stdout: paths[0], Stderr: paths[1], WantPID: c.needsPID,
 		PermitsRenewed: clock.Moment(l.record.GetPermitsRenewed()), PermitTTL: time.Duration(l.record.GetPermitTtlNs()),
 	}
+	return nil
+}
+
+// prepareTrial leaves out the record, so the next agent discards the process.
+func (l *supervisedLauncher) prepareTrial(spec *runner.Spec) error {
+	l.spawn = supervisor.Spawn{Seq: l.sup.NextSeq(), Spec: *spec}
 	return nil
 }
 

@@ -209,6 +209,9 @@ type envTemplate struct {
 // IsRetryable reports whether the preparation failed for a reason that may go away.
 func (p *Prepared) IsRetryable() bool { return p.retryable }
 
+// HasFailed reports whether no task can start with it. p may be nil.
+func (p *Prepared) HasFailed() bool { return p != nil && p.err != nil }
+
 // WasStopped reports whether Job.StopBuild has ended the preparation. Tasks then need a new one.
 func (p *Prepared) WasStopped() bool { return errors.Is(p.err, errBuildStopped) }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/apirelay"
 	"github.com/volley-batch/volley/internal/cluster/rsh"
 	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/sys/unixaccount"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/core"
 	"github.com/volley-batch/volley/worker/devices"
@@ -400,6 +401,14 @@ func (p *Processes) CheckAccount(name string) error {
 		return supervisor.ErrNoAccounts
 	}
 	return nil
+}
+
+// LookUpAccount is CheckAccount that also returns the account.
+func (p *Processes) LookUpAccount(name string) (*unixaccount.Account, error) {
+	if err := p.CheckAccount(name); err != nil {
+		return nil, err
+	}
+	return p.cfg.owners.findAccount(name)
 }
 
 // SandboxLabel returns the node label that names the sandbox layers in effect; nil: there is no sandbox.

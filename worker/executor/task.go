@@ -560,3 +560,6 @@ func (s socketReports) Interim() tasksample.InterimResult {
 func (t *Task) IndexAt(position uint64) uint64 {
 	return sharding.IndexAt(sharding.IndexesOf(t.Spec), position)
 }
+
+// UnixAccount returns the account that the task runs as; empty: none.
+func (t *Task) UnixAccount() string { return t.job.accountName }

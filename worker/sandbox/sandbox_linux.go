@@ -495,9 +495,7 @@ func (s *Sandbox) Slot(n int) (*Slot, error) {
 	if err := s.pinThread(); err != nil {
 		return nil, err
 	}
-	if err := t.openOwn(); err != nil {
-		return nil, err
-	}
+	_ = t.openOwn() // each task tries again and has the error, so the slot outlasts a fault of the node
 	return t, nil
 }
 

@@ -9,19 +9,20 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/volley-batch/volley/internal/sys/unixaccount"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 func TestReporterNoticesChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var exists atomic.Bool
-		check := func(string) error {
+		check := func(string) (*unixaccount.Account, error) {
 			if exists.Load() {
-				return nil
+				return &unixaccount.Account{Name: "ann"}, nil
 			}
-			return errors.New("account ann: missing")
+			return nil, errors.New("account ann: missing")
 		}
-		r := NewReporter()
+		r := NewReporter(NewHomes())
 		news := make(chan struct{})
 		go r.Run(t.Context(), check, func() { news <- struct{}{} })
 		expect := func(within time.Duration, want string) {
@@ -45,5 +46,40 @@ func TestReporterNoticesChanges(t *testing.T) {
 		expect(refusedInterval, "")
 		exists.Store(false)
 		expect(acceptedInterval, "missing")
+	})
+}
+
+func TestReporterFollowsAHome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var isMounted atomic.Bool
+		homes := NewHomes()
+		homes.inspect = func(*unixaccount.Account) Home {
+			if isMounted.Load() {
+				return Home{IsPresent: true}
+			}
+			return Home{Missing: "gone"}
+		}
+		r := NewReporter(homes)
+		go r.Run(t.Context(), func(name string) (*unixaccount.Account, error) { return &unixaccount.Account{Name: name}, nil }, func() {})
+		expect := func(hasHome bool) {
+			t.Helper()
+			synctest.Wait()
+			if got := r.TakeNews().GetAccounts(); len(got) != 1 || got[0].GetHasHome() != hasHome || (got[0].GetMissingHome() == "") != hasHome {
+				t.Fatalf("got %v, want a home: %v", got, hasHome)
+			}
+		}
+		r.SetWanted(&volleyv1.WantedAccounts{Names: []string{"ann"}})
+		expect(false)
+		if lost := r.Recheck("ann"); lost != "" {
+			t.Errorf("a home that never was there is lost: %s", lost)
+		}
+		isMounted.Store(true)
+		time.Sleep(refusedInterval)
+		expect(true)
+		isMounted.Store(false)
+		if lost := r.Recheck("ann"); lost != "gone" {
+			t.Errorf("got %q, want the home to be lost", lost)
+		}
+		expect(false)
 	})
 }

@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package executor
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/runner"
+	"github.com/volley-batch/volley/worker/sandbox"
+	"github.com/volley-batch/volley/worker/supervisor"
+)
+
+const (
+	trialShell   = "/bin/sh"
+	trialTimeout = 30 * time.Second
+)
+
+// TrialStart does what every start in the slot needs, with nothing that a job has chosen. So its error is the node's fault,
+// and nothing that a user submits causes one. A lack of space is left to package diskspace.
+//
+// r is the result of the slot's last task, if that is not reported yet, or nil.
+func TrialStart(s *Slot, r *Result) error {
+	err := tryDirectories(s.p.cfg, s.number)
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return tryProcess(s, r)
+}
+
+// tryDirectories makes a working directory, and checks those for the logs and files of tasks.
+func tryDirectories(cfg *Config, slot int) error {
+	dir := filepath.Join(cfg.path(workDir), ".trial-"+strconv.Itoa(slot))
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	err := os.WriteFile(filepath.Join(dir, "file"), []byte{0}, 0o600)
+	_ = os.RemoveAll(dir) // the next trial uses what is left
+	if err != nil {
+		return err
+	}
+	if err := checkWritable(cfg.path(outputDir)); err != nil {
+		return err
+	}
+	if err := checkWritable(cfg.path(blobsDir)); !errors.Is(err, fs.ErrNotExist) { // it is made when a job has files
+		return err
+	}
+	return nil
+}
+
+func checkWritable(dir string) error {
+	if err := unix.Access(dir+"/.", unix.W_OK); err != nil {
+		return fmt.Errorf("write to %s: %w", dir, err)
+	}
+	return nil
+}
+
+// tryProcess starts a shell as the slot starts tasks. It returns nil if that cannot be tried.
+func tryProcess(s *Slot, r *Result) error {
+	if _, err := os.Stat(trialShell); err != nil || s.warm != nil {
+		return nil //nolint:nilerr // jobs that name their program need no shell
+	}
+	s.selectLauncher(s.p.Supervisor != nil && s.p.cfg.Apart == nil)
+	spec := &runner.Spec{Path: trialShell, Args: []string{"sh", "-c", ":"}, Env: []string{"VOLLEY_JOB_ID=trial"}, Dir: "/", Timeout: trialTimeout}
+	if err := s.launcher.prepareTrial(spec); err != nil {
+		return faultOfStart(err.Error())
+	}
+	proc, err := s.launcher.start()
+	if errors.Is(err, supervisor.ErrLeaving) {
+		return nil
+	}
+	if err != nil {
+		return faultOfStart(err.Error())
+	}
+	exit, err := proc.wait(func(int) {})
+	if err != nil {
+		return nil //nolint:nilerr // the supervisor has gone, and is replaced
+	}
+	forgetTrial(s, exit.seq, r)
+	if exit.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED {
+		return faultOfStart(exit.Reason)
+	}
+	return nil
+}
+
+// faultOfStart leaves out a slot beyond the range of --task-user, which any job with many small tasks can ask for.
+func faultOfStart(reason string) error {
+	if strings.Contains(reason, sandbox.TooFewIDs) {
+		return nil
+	}
+	return errors.New(reason)
+}
+
+// forgetTrial has the supervisor forget its exit. That covers the slot's earlier exits, so it waits for the report of r.
+func forgetTrial(s *Slot, seq uint64, r *Result) {
+	switch {
+	case r != nil:
+		r.Seq = max(r.Seq, seq)
+	case s.isSupervised():
+		_ = s.supervised.client.Ack([]supervisor.ExitAck{{Slot: s.number, Seq: seq}}) // a supervisor that has gone remembers nothing
+	}
+}
+
+// BlameNode turns a failure to start into a kill by the worker, which uses up no attempt.
+func (r *Result) BlameNode(fault string) {
+	r.Outcome = volleyv1.Outcome_OUTCOME_KILLED
+	r.Reason = "the node is at fault: " + fault
+}

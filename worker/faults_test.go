@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package worker
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// awaitFault returns the fault of the next drain. No report may come before it, or its tasks would be granted again.
+func awaitFault(x *site) (fault string) {
+	x.t.Helper()
+	x.s.await("a fault", func(m *volleyv1.ConnectRequest) bool {
+		if m.GetReport() != nil {
+			x.t.Errorf("a report before the drain: %v", m)
+		}
+		fault = m.GetFault()
+		return m.GetDrain()
+	})
+	return fault
+}
+
+func TestOnlyTheNodesFaultClosesIt(t *testing.T) {
+	t.Parallel()
+	x := &site{t: t, c: newCoordinator(t), dir: t.TempDir(), led: newLedger(t)}
+	x.r = x.c.start(Config{DataDir: x.dir, Capacity: cpus(1), ClosesWhenStartsFail: true})
+	x.s = x.c.welcomed()
+	work := filepath.Join(x.dir, "work")
+	if err := errors.Join(os.RemoveAll(work), os.WriteFile(work, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	lease := x.grant(&volleyv1.JobSpec{Run: "true"}, 1, 3)
+	if fault := awaitFault(x); !strings.HasPrefix(fault, "tasks cannot start: ") || !strings.Contains(fault, work) {
+		t.Errorf("the fault is %q", fault)
+	}
+	x.s.collect(x.led, true, "all tasks", func() bool { return x.led.finished(lease) == 1 && size(x.led.returned, lease) == 2 })
+	if r := x.led.results[lease][0]; r.outcome != volleyv1.Outcome_OUTCOME_KILLED {
+		t.Errorf("the attempt is not free: %+v", r)
+	}
+
+	if err := os.Remove(work); err != nil {
+		t.Fatal(err)
+	}
+	x.s.await("ready", (*volleyv1.ConnectRequest).GetReady)
+	for _, spec := range []*volleyv1.JobSpec{{Command: []string{"misspelt-command"}}, {Run: "true", Workdir: filepath.Join(x.dir, "none")}} {
+		lease = x.grant(spec, 1, 3)
+		x.s.collect(x.led, true, "the failures", func() bool { return x.led.finished(lease) == 3 })
+		if r := x.led.results[lease][2]; r.outcome != volleyv1.Outcome_OUTCOME_NOT_STARTED {
+			t.Errorf("%v: %+v", spec, r)
+		}
+	}
+}
+
+func TestTasksFailWhereNobodyRepairsTheNode(t *testing.T) {
+	t.Parallel()
+	x := &site{t: t, c: newCoordinator(t), dir: t.TempDir(), led: newLedger(t)}
+	x.r = x.c.start(Config{DataDir: x.dir, Capacity: cpus(1)})
+	x.s = x.c.welcomed()
+	work := filepath.Join(x.dir, "work")
+	if err := errors.Join(os.RemoveAll(work), os.WriteFile(work, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	lease := x.grant(&volleyv1.JobSpec{Run: "true"}, 1, 2)
+	x.s.collect(x.led, true, "the failures", func() bool { return x.led.finished(lease) == 2 })
+	if r := x.led.results[lease][1]; r.outcome != volleyv1.Outcome_OUTCOME_NOT_STARTED {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestNoTaskStartsBeforeTheFirstHealthCheck(t *testing.T) {
+	t.Parallel()
+	x := &site{t: t, c: newCoordinator(t), dir: t.TempDir(), led: newLedger(t)}
+	gate := filepath.Join(t.TempDir(), "gate")
+	x.r = x.c.start(Config{DataDir: x.dir, Capacity: cpus(1), HealthCheck: "until [ -e " + gate + " ]; do sleep 0.2; done; echo no /data; false"})
+	x.s = x.c.welcomed()
+	lease := x.grant(&volleyv1.JobSpec{Run: "true"}, 1, 2)
+	agent := x.r.agent
+	if err := agent.mu.await(t.Context(), func() bool { return agent.core.Unstarted() == 2 }); err != nil {
+		t.Fatal(err)
+	}
+	touchFile(t, gate)
+	if fault := awaitFault(x); !strings.HasPrefix(fault, "its health check ") {
+		t.Errorf("the fault is %q", fault)
+	}
+	x.s.collect(x.led, true, "the tasks", func() bool { return size(x.led.returned, lease) == 2 })
+}

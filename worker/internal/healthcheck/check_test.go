@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package healthcheck
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestVerdicts(t *testing.T) {
+	t.Parallel()
+	for command, want := range map[string]string{
+		"echo a warning": "",
+		"echo no /data; echo '  see dmesg' >&2; exit 1": "its health check fails: no /data see dmesg",
+		"exit 3":                       "its health check fails: exit status 3",
+		"kill -9 $$":                   "its health check fails: signal: killed",
+		`printf '\377'; false`:         "its health check fails: \uFFFD",
+		"printf %0100000d 0; false":    "its health check fails: " + strings.Repeat("0", maxOutputBytes-len("…")) + "…",
+		"sleep 1000 >/dev/null 2>&1 &": "",
+	} {
+		if got := runOnce(t.Context(), command); got != want {
+			t.Errorf("%s: got %q, want %q", command, got, want)
+		}
+	}
+}
+
+func TestCheckThatCannotBeKilledRunsAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		diskAnswers := make(chan struct{})
+		faults := make(chan string)
+		check := func(context.Context) string {
+			<-diskAnswers
+			return ""
+		}
+		go repeat(t.Context(), check, func(fault string) { faults <- fault })
+		if got := <-faults; got != "its health check has not ended within 30s" {
+			t.Errorf("got %q", got)
+		}
+		select {
+		case got := <-faults:
+			t.Errorf("a second check says %q", got)
+		case <-time.After(time.Hour):
+		}
+		close(diskAnswers)
+		if got := <-faults; got != "" {
+			t.Errorf("afterwards: %q", got)
+		}
+	})
+}
