@@ -47,6 +47,13 @@
 // client/finder.go), and the worker connects there (connectLoop in connector.go). Gossip makes it look sooner
 // (handleGossipEvent in gossiper.go).
 //
+// # A broken node
+//
+// The worker closes its node by asking for a drain that names the fault (nodeFaults in faults.go). No error of a task is
+// evidence, since a job can cause nearly any. After a failure to start, the slot tries a start that has nothing of the job
+// (TrialStart in executor/trial_start.go), and repeats that until it works. The next process knows no fault, and finds
+// it again at the price of a free attempt.
+//
 // # Timeouts
 //
 // The worker enforces them: it knows when a process started, and needs no message to end it. The

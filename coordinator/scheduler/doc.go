@@ -75,7 +75,8 @@
 //
 // A retry goes to another host if one has room, and the worker gets the tasks behind it. A host on which a job only fails
 // gets none of its retries, and after three failures nothing but a trial now and then; see findAvoidance.
-// Each job finds such hosts by itself, and multi-node jobs avoid none in this way.
+// Once three jobs of a user have failed on a worker in a row, the user's other jobs avoid it too (findAvoidanceOfUser in
+// failing_users.go). Failures never keep other users away, and multi-node jobs avoid no host in this way.
 // A launched worker whose disk is full loses its unstarted tasks if another host may take them.
 //
 // # Order

@@ -155,6 +155,11 @@
 // The pools of a job are looked up each time, so a change of settings touches no job. Pools may overlap: a grant
 // says in which one its lease is, and the lease counts there until it ends.
 //
+// # Homes
+//
+// Workers say which homes of accounts they have. One that lacks a home matches none of the account's jobs while another has it,
+// or is about to say (holderOfMissingHome in homes.go). No entry depends on that.
+//
 // # Devices
 //
 // Each worker has a table of devices. Positions in it do not change, and leases,

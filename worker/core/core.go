@@ -539,7 +539,7 @@ func (c *Core[T]) Finish(l *Lease[T], t *Task, r *Result) (succeeded bool) {
 		killed := *r
 		killed.Outcome, succeeded = volleyv1.Outcome_OUTCOME_KILLED, false
 		if r.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED || r.Outcome == volleyv1.Outcome_OUTCOME_REFUSED {
-			killed.ExitCode = noExitCode // it had no process, and 0 would look like a success
+			killed.ExitCode = NoExitCode // it had no process, and 0 would look like a success
 		}
 		n.addResult(t.First, t.Count, &killed, l.HasMetric)
 	case cause == TimedOut && !succeeded:

@@ -85,14 +85,14 @@ func (r *Report) readEnds() error {
 	return nil
 }
 
-// noExitCode is the value that the coordinator reads as "no exit code".
-const noExitCode = 1<<16 - 1
+// NoExitCode is the value that the coordinator reads as "no exit code".
+const NoExitCode = 1<<16 - 1
 
 // AsFailed returns the message to send for an evicted report that cannot be read back: its finished tasks
 // fail with reason, and the others are queued again.
 func (r *Report) AsFailed(reason string, now time.Time) *volleyv1.Report {
 	m := &volleyv1.Report{Seq: r.seq, Bills: r.bills}
-	failure := &Result{Outcome: volleyv1.Outcome_OUTCOME_FAILED, ExitCode: noExitCode, StartedAt: now, Reason: reason}
+	failure := &Result{Outcome: volleyv1.Outcome_OUTCOME_FAILED, ExitCode: NoExitCode, StartedAt: now, Reason: reason}
 	for i := range r.ends {
 		e := &r.ends[i]
 		n := leaseNews{report: &volleyv1.LeaseReport{LeaseId: e.lease, Preempted: e.requeued.AppendPacked(nil)}}

@@ -15,7 +15,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/core"
 	"github.com/volley-batch/volley/worker/runner"
 	"github.com/volley-batch/volley/worker/sandbox"
 	"github.com/volley-batch/volley/worker/supervisor"
@@ -117,5 +119,6 @@ func forgetTrial(s *Slot, seq uint64, r *Result) {
 // BlameNode turns a failure to start into a kill by the worker, which uses up no attempt.
 func (r *Result) BlameNode(fault string) {
 	r.Outcome = volleyv1.Outcome_OUTCOME_KILLED
-	r.Reason = "the node is at fault: " + fault
+	r.ExitCode = core.NoExitCode
+	r.Reason = why.NodeAtFault + fault
 }

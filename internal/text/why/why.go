@@ -125,6 +125,9 @@ const (
 	DiskFilledByOthers = "something else filled the node's disk, so this attempt does not count"
 )
 
+// NodeAtFault begins the reason of a task that could not start through no fault of its job. Its worker reports it as stopped.
+const NodeAtFault = "this attempt does not count, since the node is at fault: "
+
 // ResumesForOutputs begins the reason of a plan whose finished tasks run again, from their checkpoints.
 const ResumesForOutputs = "the added outputs need a resume from the last checkpoint"
 
@@ -171,7 +174,7 @@ func Short(exit *int32, detail, status string) string {
 // Full describes why an attempt failed: its detail, the exit code, and the status reason if that
 // adds something.
 func Full(exit *int32, detail, status string) string {
-	if strings.HasPrefix(detail, DiskFilledByOthers) {
+	if strings.HasPrefix(detail, DiskFilledByOthers) || strings.HasPrefix(detail, NodeAtFault) {
 		return detail // its status reason is that of any task that a worker has stopped
 	}
 	// The status reason says why it was revoked. The exit code is omitted, because "exit code 0"

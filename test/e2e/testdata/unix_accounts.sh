@@ -66,6 +66,17 @@ test "$(stat -c %U out.0 /home/vision/shared | uniq)" = alee
 kill $plain
 wait $plain
 
+# A node that has not mounted the home gets none of her tasks, and is on the list of problems.
+unshare --mount bash -c 'mount -t tmpfs -o mode=755 none /home/alee; exec "$@"' - \
+  volley "${worker[@]}" --name bare --label bare=1 --data $site/bare --token "$(token worker bare)" --task-user 7300000-7304095 > $site/bare.log 2>&1 &
+bare=$!
+job=$(ann submit -o name --set placement.labels.bare=1 -- true)
+await says 'bare cannot run tasks as the account alee: its home .* while full has it' ann why "$job"
+says 'bare: it gets no tasks of 1 account' volley doctor
+ann cancel "$job"
+kill $bare
+wait $bare
+
 # So do a companion, the steps of a flow, the runs of a schedule and the points of a multi-node sweep.
 as_alee tee table.yaml << 'END'
 array: 2
