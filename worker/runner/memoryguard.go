@@ -53,7 +53,8 @@ func (g *memoryGuard) sumWasAbove() bool { return g.peakAbove > 0 }
 
 // record takes a sample, and reports whether the task must be killed.
 func (g *memoryGuard) record(used memorySample, began, ended time.Time) (kill bool) {
-	isAbove, hasProcessAbove := used.sum > g.limit, used.largest > g.limit
+	isAbove := used.sum > g.limit
+	hasProcessAbove := used.largest > g.limit
 	isProven := hasProcessAbove || (isAbove && g.lastWasAbove)
 	g.lastWasAbove = isAbove
 	if isProven && !g.sumWasAbove() {

@@ -160,7 +160,8 @@ func TestMemoryGuard(t *testing.T) {
 			{memorySample{9 * gib, 2 * gib}, 0, true},
 		}, 2 * gib},
 	} {
-		g, now := memoryGuard{limit: gib, limitsSum: tt.limitsSum}, time.Now()
+		g := memoryGuard{limit: gib, limitsSum: tt.limitsSum}
+		now := time.Now()
 		for i, want := range tt.steps {
 			if kill := g.record(want.used, now, now); kill != want.kill || g.next.Sub(now) != want.pause {
 				t.Errorf("%s, sample %d: kill %v, the next after %v; want %+v", name, i, kill, g.next.Sub(now), want)

@@ -21,11 +21,13 @@ type Probe struct {
 func ProbeLimits() (p Probe) {
 	id := unnamedID()
 	groups, err := findCgroups(id, nil, slog.New(slog.DiscardHandler))
-	if p.NoCgroups = tryCgroups(groups, err); p.NoCgroups == nil {
+	p.NoCgroups = tryCgroups(groups, err)
+	if p.NoCgroups == nil {
 		return Probe{Cgroups: groups.kind()}
 	}
 	groups, err = findLoginCgroups(id)
-	if p.NoLoginScope = tryCgroups(groups, err); p.NoLoginScope == nil {
+	p.NoLoginScope = tryCgroups(groups, err)
+	if p.NoLoginScope == nil {
 		p.Cgroups = groups.kind()
 		p.InLoginScope = true
 	}

@@ -317,7 +317,8 @@ func (s *Slot) startInCgroup(t *Task, spec *Spec, groups cgroups, limits Limits)
 	}
 	t.group, t.groupOwner = g, &s.cgroup
 	t.startedAt = time.Now()
-	if t.pid, err = g.start(s, spec); err != nil {
+	t.pid, err = g.start(s, spec)
+	if err != nil {
 		g.remove()
 	}
 	return err

@@ -75,7 +75,8 @@ func testSampledStandby(t *testing.T, python string) {
 	spec := Spec{Path: python, Args: []string{python, "-S", "-c", standbyProgram}, Dir: t.TempDir(), Limits: Limits{MemoryBytes: 64 << 20}, StandbyKey: "1"}
 	spec.Env = []string{"VOLLEY_INDEX=1", "VOLLEY_CODE=pass"}
 	slot.Run(&spec, nil)
-	standby, pid := slot.standby.pid, 0
+	standby := slot.standby.pid
+	pid := 0
 	spec.Env = []string{"VOLLEY_INDEX=2", "VOLLEY_CODE=held = b'x' * (100 << 20); signal.pause()"}
 	if res := slot.Run(&spec, func(task *Task) { pid = task.PID() }); res.Outcome != outOfMem || pid != standby {
 		t.Errorf("process %d, where the standby was %d: %+v", pid, standby, res)

@@ -63,7 +63,8 @@ func (p place) readWords(cgroup, file string) []string {
 }
 
 func (p place) kind() placeKind {
-	parent, name := path.Dir(p.cgroup), path.Base(p.cgroup)
+	parent := path.Dir(p.cgroup)
+	name := path.Base(p.cgroup)
 	units, isOfManager := strings.CutPrefix(parent, p.userManager())
 	isInsideUnit := strings.Contains(units, ".service") || strings.Contains(units, ".scope")
 	switch {
@@ -135,7 +136,8 @@ func leaveLogin(ctx context.Context, from place) (dir string, err error) {
 	if err := startLoginScope(ctx, from); err != nil {
 		return "", fmt.Errorf("ask the user's systemd for a scope: %w", err)
 	}
-	if dir = findLoginScope(from.root); dir == "" {
+	dir = findLoginScope(from.root)
+	if dir == "" {
 		return "", errors.New("the user's systemd has not moved this process to its scope")
 	}
 	return dir, gatherInLeaf(dir, from.dir(from.cgroup), holder.pid)

@@ -50,7 +50,8 @@ func TestPlaceKind(t *testing.T) {
 
 func TestMayLeave(t *testing.T) {
 	t.Parallel()
-	const session, terminal = annSlice + "/session-3.scope", annManager + "/batch.slice/run-1.scope"
+	const session = annSlice + "/session-3.scope"
+	const terminal = annManager + "/batch.slice/run-1.scope"
 	for _, tt := range []struct{ cgroup, changed, file, text, wantErr string }{
 		{session, session, "cpu.max", "max 100000\n", ""},
 		{session, annSlice, "memory.max", "1000\n", ""}, // it holds for the scope too
