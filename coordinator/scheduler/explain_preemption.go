@@ -3,6 +3,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -19,14 +20,15 @@ const maxExplainedTasks = 4096
 
 // explainPreemption adds to a reason what preemption has done to a job or one task, and what it does for it.
 func explainPreemption(s *state.State, j *state.Job, task *uint64, h Hints, r *volleyv1.ExplainJobResponse) {
+	now := max(h.Now, s.Now())
 	if tasks, _ := s.Preemptions().Totals(); tasks > 0 && !j.Terminal() {
-		r.Reason += beingStopped(s, j, task) + wasStopped(s, j, task)
+		r.Reason += beingStopped(s, j, task, now) + wasStopped(s, j, task)
 	}
 	if task != nil && r.GetState() != volleyv1.JobState_JOB_STATE_RUNNABLE || j.Ready() == 0 {
 		return
 	}
 	if kept := s.Preemptions().KeptFor(j.ID); len(kept) > 0 {
-		r.Reason += "; " + stopsUnderWay(s, j, kept)
+		r.Reason += "; " + stopsUnderWay(s, j, kept, now)
 		r.Remedy = ""
 		return
 	}
@@ -39,18 +41,20 @@ func explainPreemption(s *state.State, j *state.Job, task *uint64, h Hints, r *v
 		r.Reason += "; queue " + queue.GetName() + " preempts nothing"
 	case queue.GetNoPreempt() || tasksToPreemptFor(s, j, queue.GetTier() > 0) == 0:
 	default:
-		explainSearch(s, j, max(h.Now, s.Now()), r)
+		explainSearch(s, j, now, r)
 	}
 }
 
 // beingStopped tells of the tasks that are saving their work before they make way.
-func beingStopped(s *state.State, j *state.Job, task *uint64) string {
+func beingStopped(s *state.State, j *state.Job, task *uint64, now int64) string {
+	var stopping []*state.Lease
 	n, whom := uint64(0), ""
 	leases := j.Leases()
 	for _, id := range leases[:min(len(leases), maxExplainedTasks)] {
 		for t := range s.TasksOf(s.Lease(id)) {
 			if text := s.Preemptions().StoppingFor(t); text != "" && (task == nil || *task == t.Index) {
 				n, whom = n+1, text
+				stopping = append(stopping, t.Lease)
 			}
 		}
 	}
@@ -58,9 +62,9 @@ func beingStopped(s *state.State, j *state.Job, task *uint64) string {
 	case n == 0:
 		return ""
 	case task != nil || !j.Array || j.MultiNode() != nil:
-		return "; it is being preempted for " + whom
+		return "; it is being preempted for " + whom + formatGraceLeft(s, stopping, now)
 	}
-	return fmt.Sprintf("; %s %s being preempted for %s", plural(n, "task"), verb(n, "is", "are"), whom)
+	return fmt.Sprintf("; %s %s being preempted for %s", plural(n, "task"), verb(n, "is", "are"), whom) + formatGraceLeft(s, stopping, now)
 }
 
 // wasStopped tells of the tasks that wait because they were preempted. They are the first that are ready.
@@ -106,7 +110,8 @@ func wasStopped(s *state.State, j *state.Job, task *uint64) string {
 }
 
 // stopsUnderWay tells what is being stopped on the workers that keep room for a job.
-func stopsUnderWay(s *state.State, j *state.Job, kept []state.KeptRoom) string {
+func stopsUnderWay(s *state.State, j *state.Job, kept []state.KeptRoom, now int64) string {
+	var stopping []*state.Lease
 	var slots uint64
 	var jobs []uint64
 	for _, k := range kept {
@@ -115,6 +120,7 @@ func stopsUnderWay(s *state.State, j *state.Job, kept []state.KeptRoom) string {
 			if staying, _ := stayingSlots(s, l); staying < l.Charged() {
 				slots += l.Charged() - staying
 				jobs = append(jobs, l.Job)
+				stopping = append(stopping, l)
 			}
 		}
 	}
@@ -123,12 +129,68 @@ func stopsUnderWay(s *state.State, j *state.Job, kept []state.KeptRoom) string {
 		where = plural(uint64(len(kept)), "node")
 	}
 	if slots == 0 && wantedTasks(j) > 0 && grantableTasks(s, j) == 0 {
-		return "room is kept for it on " + where + ", and tasks that hold the quota are being preempted"
+		return "room is kept for it on " + where + ", and tasks that hold the quota are being preempted" + formatGraceLeft(s, preemptedLeases(s, j.ID), now)
 	}
 	if slots == 0 {
 		return "room is kept for it on " + where
 	}
-	return fmt.Sprintf("room is kept for it on %s, where %s of %s %s being preempted", where, plural(slots, "task"), nameJobs(jobs), verb(slots, "is", "are"))
+	return fmt.Sprintf("room is kept for it on %s, where %s of %s %s being preempted", where, plural(slots, "task"), nameJobs(jobs), verb(slots, "is", "are")) +
+		formatGraceLeft(s, stopping, now)
+}
+
+// preemptedLeases returns those with tasks that are being stopped for one of some jobs.
+func preemptedLeases(s *state.State, jobs ...uint64) (leases []*state.Lease) {
+	for _, w := range s.Workers() {
+		for _, id := range w.Leases() {
+			l := s.Lease(id)
+			forJob, _ := s.Preemptions().LastStop(l)
+			if staying, _ := stayingSlots(s, l); staying < l.Charged() && slices.Contains(jobs, forJob) {
+				leases = append(leases, l)
+			}
+		}
+	}
+	return leases
+}
+
+// longestStopOf returns the milliseconds that a task may take to stop. Its last checkpoint has a grace of its own.
+func longestStopOf(j *state.Job) int64 {
+	if j.Spec.GetCheckpoint() != nil {
+		return 2 * graceOf(j)
+	}
+	return graceOf(j)
+}
+
+// formatGraceLeft continues a sentence with how long the slowest of the leases may take to stop the tasks that it was
+// told to. Where the time of that is unknown, it is the whole grace. now is in Unix milliseconds.
+func formatGraceLeft(s *state.State, stopping []*state.Lease, now int64) string {
+	left := int64(math.MinInt64)
+	for _, l := range stopping {
+		if _, running := stayingSlots(s, l); running < l.Running() { // those that have not started need none
+			_, at := s.Preemptions().LastStop(l)
+			left = max(left, longestStopOf(s.Job(l.Job))-(now-cmp.Or(at, now)))
+		}
+	}
+	switch {
+	case left == math.MinInt64:
+		return ""
+	case left < 1000:
+		return ", which should end soon, since the `grace` is over"
+	}
+	return ", which may take another " + formatDuration(left) + " (see `grace`)"
+}
+
+// formatLongestGrace is formatGraceLeft for victims that have not been told to stop yet.
+func formatLongestGrace(vs *victimSearch) string {
+	longest := int64(0)
+	for _, v := range vs.victims() {
+		if v.kind != unstartedTask {
+			longest = max(longest, longestStopOf(vs.s.Job(v.lease.Job)))
+		}
+	}
+	if longest == 0 {
+		return ""
+	}
+	return ", which may take " + formatDuration(longest) + " (see `grace`)"
 }
 
 // nameJobs names the first few of some jobs: "job 4", "jobs 4, 5, 9 and 2 more".
@@ -189,9 +251,10 @@ func explainSearch(s *state.State, j *state.Job, now int64, r *volleyv1.ExplainJ
 		switch jobs := jobsOfVictims(vs); {
 		case len(jobs) == 0:
 		case vs.reclaim == nil:
-			r.Reason += "; tasks of " + nameJobs(jobs) + " can be preempted for it"
+			r.Reason += "; tasks of " + nameJobs(jobs) + " can be preempted for it" + formatLongestGrace(vs)
 		default:
-			r.Reason += fmt.Sprintf("; tasks of %s are preempted for it once its owner has had less than half of an equal part for %s", nameJobs(jobs), formatDuration(reclaimAfterMS))
+			r.Reason += fmt.Sprintf("; tasks of %s are preempted for it once its owner has had less than half of an equal part for %s", nameJobs(jobs), formatDuration(reclaimAfterMS)) +
+				formatLongestGrace(vs)
 		}
 		return
 	}

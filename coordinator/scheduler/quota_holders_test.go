@@ -122,7 +122,7 @@ func TestPreemptForQuota(t *testing.T) {
 			c.node("b", 2)
 			c.submit("bob", "urgent", 1, inLab(inPool(exclusiveJob(nil))))
 			c.expect("stop 1:3 for 2", "stop 1:2 for 2")
-			c.expectWhy(2, "room is kept for it on node b, and tasks that hold the quota are being preempted")
+			c.expectWhy(2, "room is kept for it on node b, and tasks that hold the quota are being preempted, which may take another 30s (see `grace`)")
 			c.obeyAll()
 			c.expectSlots(2, 1)
 		},

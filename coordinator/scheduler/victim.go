@@ -52,7 +52,10 @@ type stopOrder struct {
 	extraGraceMS int64
 }
 
-func extraGraceOf(j *state.Job) int64 { return max(j.Spec.GetGraceMs()-usualGraceMS, 0) }
+// graceOf is in milliseconds.
+func graceOf(j *state.Job) int64 { return cmp.Or(j.Spec.GetGraceMs(), usualGraceMS) }
+
+func extraGraceOf(j *state.Job) int64 { return max(graceOf(j)-usualGraceMS, 0) }
 
 func (o stopOrder) hasLongGrace() bool { return o.extraGraceMS > longGraceMS-usualGraceMS }
 

@@ -76,3 +76,26 @@ func TestSlowStopUnderWayIsNotWaitedFor(t *testing.T) {
 		c.expectStops()
 	}
 }
+
+func TestWhySaysHowLongAPreemptionMayTake(t *testing.T) {
+	t.Parallel()
+	for name, spec := range map[string]*volleyv1.JobSpec{"a task": {}, "a multi-node job": onNodes(&volleyv1.JobSpec{})} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newPreemptCluster(t)
+			c.node("a", 1)
+			spec.GraceMs = (9 * time.Hour).Milliseconds()
+			victim := c.submit("ann", "", 1, spec)
+			c.run(time.Second)
+			urgent := c.submit("bob", "urgent", 1, nil)
+			c.expectWhy(urgent, "can be preempted for it, which may take 9h00m (see `grace`)")
+			c.run(2 * time.Hour)
+			c.expectWhy(urgent, "is being preempted, which may take another 7h00m (see `grace`)")
+			c.expectWhy(victim, "of queue urgent, which may take another 7h00m (see `grace`)")
+			c.now += spec.GetGraceMs()
+			c.expectWhy(urgent, "which should end soon, since the `grace` is over")
+			c.changeLeader()
+			c.expectWhy(urgent, "`grace`")
+		})
+	}
+}

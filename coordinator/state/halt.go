@@ -34,6 +34,8 @@ type halt struct {
 	status string
 	// forJob is the job that the tasks make way for; 0: none.
 	forJob uint64
+	// at is when it began, in Unix milliseconds; 0: unknown. It only serves explanations, and is in no snapshot.
+	at int64
 	// set: the indexes that are stopped; nil: all of the lease.
 	set *sharding.Set
 	// earlier are the halts that this one has replaced, oldest first, where tasks are preempted for
@@ -48,7 +50,7 @@ func (h *halt) keepEarlier(old *halt) {
 	case old.status == h.status:
 		h.earlier = old.earlier
 	case old.isOnlyForItsTasks() || h.isOnlyForItsTasks() || len(old.earlier) > 0:
-		h.earlier = append(slices.Clip(old.earlier), halt{cause: old.cause, status: old.status, forJob: old.forJob, set: old.set})
+		h.earlier = append(slices.Clip(old.earlier), halt{cause: old.cause, status: old.status, forJob: old.forJob, at: old.at, set: old.set})
 	}
 }
 

@@ -505,6 +505,7 @@ func (lc *jobLifecycle) haltLease(l *Lease, h halt) {
 	if l.halt != nil && h.set != nil {
 		h.set.Union(l.halt.set)
 	}
+	h.at = lc.step.now
 	h.keepEarlier(l.halt)
 	l.halt = &h
 	l.returnRequested.Union(l.Unstarted(l.remaining.Len()))

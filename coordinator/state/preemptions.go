@@ -220,6 +220,18 @@ func (p *Preemptions) StoppingFor(t Task) string {
 	return ""
 }
 
+// LastStop returns for which job tasks of a lease were last told to stop, and when, in Unix milliseconds. Either is 0
+// if there is none or it is unknown.
+func (p *Preemptions) LastStop(l *Lease) (forJob uint64, at int64) {
+	if m := p.jobs.byID[l.Job].multiNode; m != nil && m.Phase == MultiNodeEnding {
+		return m.end.forJob, m.end.at
+	}
+	if l.halt == nil {
+		return 0, 0
+	}
+	return l.halt.forJob, l.halt.at
+}
+
 // Preemption is how a task was stopped for another job.
 type Preemption struct {
 	// For is as in "job 81 of queue urgent".
