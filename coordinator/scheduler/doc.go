@@ -87,7 +87,10 @@
 // older one could use, so that their slots come free; and one worker is kept
 // for the first class that found no room on the same nodes (reservers), so that a task which needs a whole
 // node is not passed over for ever by small ones that fit into the gaps. Later tasks
-// get what it will not need there: all CPUs, if the tasks that hold its GPUs or memory will leave enough.
+// get what it cannot use there (tasksBeside in spare_room.go): whichever running tasks end, as many of its tasks then fit
+// as would have without them. That needs no durations. With shares of GPUs, mixed models or very many combinations, they
+// get all room only if the class just waits for tasks of its own size, and else the CPUs and memory that its next task
+// is sure to get from others.
 //
 // # Several owners
 //

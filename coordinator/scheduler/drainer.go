@@ -188,7 +188,7 @@ func (d *drainer) isEmptyingAgainst(j *state.Job, w *state.Worker) bool {
 func (d *drainer) passingTasks(j *state.Job, w *state.Worker) uint64 {
 	e := d.drainOn(w)
 	passes := d.r.outOfTurn || d.r.s.Account(j.Owner()).Held(j.Shape.UseKind()) == 0 && (e.kind() != firstDrain || !isUntriedSweep(j))
-	return max(uint64(b2i(passes)), tasksBeside(d.r.s, e.key.Shape, w, j.Shape))
+	return max(uint64(b2i(passes)), tasksBeside(d.r.s, e.key, w, j.Shape))
 }
 
 // newDrain returns the drain that a class without room would get; false: it needs none, because no smaller tasks

@@ -3,7 +3,6 @@
 package scheduler
 
 import (
-	"math"
 	"slices"
 
 	"github.com/volley-batch/volley/coordinator/state"
@@ -49,63 +48,6 @@ func (k keptWorkers) isClosed(num uint32) bool {
 // isClosedForAnother is isClosed, unless the worker is kept for this very class, as a quick worker may be before its turn.
 func (k keptWorkers) isClosedForAnother(num uint32, key state.ClassKey) bool {
 	return slices.ContainsFunc(k, func(o keptWorker) bool { return o.num == num && o.closed && o.key != key })
-}
-
-// spareTasks returns how many tasks of the shape the worker may get from a class that has its turn now. If it is
-// closed, they must leave the waiting task all that it needs of what they take: CPUs go on being used while
-// a task waits for a GPU.
-func (k keptWorkers) spareTasks(s *state.State, w *state.Worker, shape state.Shape) uint64 {
-	at := slices.IndexFunc(k, func(o keptWorker) bool { return o.num == w.Num && o.closed })
-	if at < 0 {
-		return math.MaxUint32
-	}
-	return tasksBeside(s, k[at].key.Shape, w, shape)
-}
-
-// tasksBeside returns how many tasks of the shape fit on the worker without delaying one that waits for it.
-func tasksBeside(s *state.State, waiting state.Shape, w *state.Worker, shape state.Shape) uint64 {
-	if waiting.Exclusive || shape.Exclusive || waiting.GPU > 0 && shape.GPU > 0 {
-		return 0
-	}
-	room := w.Room()
-	cpuMilli, memory := freedWithScarceResources(s, waiting, w)
-	room.CPUMilli -= max(waiting.CPUMilli-cpuMilli, 0)
-	room.Memory -= max(waiting.Memory-memory, 0)
-	return room.Fits(shape)
-}
-
-// freedWithScarceResources returns what is sure to come free before a waiting task can start, and so need not be
-// kept for it. If it lacks GPUs, tasks with GPUs must end first, and leave their CPUs and memory too; if it lacks
-// memory, a task with memory must, and leaves its CPUs. Nobody knows which will end, so the smallest count.
-func freedWithScarceResources(s *state.State, waiting state.Shape, w *state.Worker) (cpuMilli, memory int64) {
-	room := w.Room()
-	missingGPUs := int64(0)
-	if waiting.GPU > 0 {
-		missingGPUs = waiting.GPU - room.FreeDevices(waiting)
-	}
-	lacksMemory := waiting.Memory > room.Memory
-	if missingGPUs <= 0 && !lacksMemory {
-		return 0, 0
-	}
-	var cpusWithGPUs, memoryWithGPUs, cpusWithMemory []int64
-	for _, id := range w.Leases() {
-		need := s.Lease(id).Need()
-		if missingGPUs > 0 && need.GPU > 0 {
-			gpus := max(missingGPUs, need.GPU) // a task ends as a whole
-			cpusWithGPUs, memoryWithGPUs = append(cpusWithGPUs, need.CPUMilli*gpus/need.GPU), append(memoryWithGPUs, need.Memory*gpus/need.GPU)
-		}
-		if lacksMemory && need.Memory > 0 {
-			cpusWithMemory = append(cpusWithMemory, need.CPUMilli)
-		}
-	}
-	return max(minOrZero(cpusWithGPUs), minOrZero(cpusWithMemory)), minOrZero(memoryWithGPUs)
-}
-
-func minOrZero(values []int64) int64 {
-	if len(values) == 0 {
-		return 0
-	}
-	return slices.Min(values)
 }
 
 // candidateFor returns the worker that was kept for the class, or else for the same needs of an owner who

@@ -41,6 +41,19 @@ func (rs *reservations) begin(s *state.State) {
 	}
 }
 
+// spareTasks returns how many tasks of the shape the worker may get from a class that has its turn now. If it is
+// closed, they must not delay the class that it is kept for.
+func (rs *reservations) spareTasks(w *state.Worker, shape state.Shape) uint64 {
+	at := slices.IndexFunc(rs.kept, func(o keptWorker) bool { return o.num == w.Num && o.closed })
+	switch {
+	case at < 0:
+		return math.MaxUint32
+	case rs.quick.has(w.Num): // longer tasks in its gaps would make the next drain slow
+		return tasksBesideNext(rs.s, rs.kept[at].key.Shape, w, shape)
+	}
+	return tasksBeside(rs.s, rs.kept[at].key, w, shape)
+}
+
 // backfillRoom applies the reservation to a job that is behind it in line. open is false if
 // the job may not use the worker. Otherwise left is the spare room that it must stay within,
 // or nil if it may use all.

@@ -65,7 +65,7 @@ func TestWaitingElsewhereTakesNoPlace(t *testing.T) {
 	}
 }
 
-// TestKeptWorkerLendsSpareRoom: while a task waits for a GPU or for memory, later ones use the CPUs that it does not need.
+// TestKeptWorkerLendsSpareRoom: while a task waits for a GPU or for memory, later ones use the room that it does not need.
 func TestKeptWorkerLendsSpareRoom(t *testing.T) {
 	t.Parallel()
 	memory := func(gib int64) *volleyv1.JobSpec {
@@ -79,7 +79,7 @@ func TestKeptWorkerLendsSpareRoom(t *testing.T) {
 			"GPUs":            {gpus(1, nil), cpus2(16), []uint64{4, 3}},
 			"the last CPU":    {gpus(1, nil), cpus2(1), []uint64{4, 60}},
 			"memory":          {memory(12), cpus2(16), []uint64{1, 3}},
-			"the same memory": {memory(12), memory(1), []uint64{1, 0}},
+			"the same memory": {memory(12), memory(1), []uint64{1, 4}},
 		} {
 			t.Run(later+"/"+name, func(t *testing.T) {
 				c := newCluster(t, Options{})
