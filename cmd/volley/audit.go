@@ -61,6 +61,10 @@ that, store the printed anchor on another machine and pass it to --anchor next t
 				fmt.Fprintf(a.err, "%s %v\n", a.errStyle().Red("volley: the audit log was altered:"), err)
 				return errTaskFailed
 			}
+			if errors.Is(err, audit.ErrAnchorTrimmed) {
+				fmt.Fprintf(a.err, "%s %v; verify more often, or raise --audit-space\n", a.errStyle().Red("volley: the audit log cannot be verified:"), err)
+				return errTaskFailed
+			}
 			if err != nil {
 				return auditError(data, err)
 			}

@@ -35,8 +35,9 @@ type coordinatorOptions struct {
 	http   httpOptions
 	// wall is the address of the wall screen, or consoleOff.
 	wall string
-	// advertise applies in a cluster only.
+	// advertise and auditSpace apply in a cluster only.
 	advertise       string
+	auditSpace      string
 	lease           time.Duration
 	reconnect, away time.Duration
 	probe           time.Duration
@@ -72,6 +73,7 @@ of a cluster: it may listen on any address, uses TLS, and requires client certif
 	durationFlag(f, &o.reconnect, "worker-reconnect", coordinator.DefaultReconnectGrace, "how long a worker has to reconnect after its connection ends")
 	durationFlag(f, &o.probe, "worker-probe", 0, "how long a worker that gossip suspects may take to answer a probe (default: a third of --worker-lease)")
 	durationFlag(f, &o.away, "worker-return", coordinator.DefaultReturnGrace, "how long workers have to reconnect after a coordinator restart or a leader change")
+	f.StringVar(&o.auditSpace, "audit-space", "", "`size` of the audit log above which its oldest files are deleted, as in 10GiB (default: all are kept)")
 	o.keep.register(f)
 	o.gossip.register(f, "on the host of --listen")
 	c.AddCommand(newCoordinatorAdminTokenCommand(a))
@@ -99,6 +101,10 @@ func runCoordinator(ctx context.Context, a *app, o coordinatorOptions) (err erro
 	if _, _, err := net.SplitHostPort(o.wall); o.wall != consoleOff && err != nil {
 		return usagef("--console %q: want HOST:PORT, :PORT or off", o.wall)
 	}
+	auditBytes, err := parseAuditSpace(o.auditSpace)
+	if err != nil {
+		return err
+	}
 	log := a.serverLogger()
 	stored := storedLogs(a.getenv, o.store)
 	c := coordinator.Config{
@@ -117,12 +123,15 @@ func runCoordinator(ctx context.Context, a *app, o coordinatorOptions) (err erro
 			err = o.addGossip(ctx, &c)
 		}
 		if err == nil {
-			err = serveCluster(ctx, c, o.wall)
+			err = serveCluster(ctx, c, o.wall, auditBytes)
 		}
 		return err
 	}
 	if o.gossip != (gossipOptions{}) && o.gossip.listen != gossipOff {
 		return usagef("--gossip is for the coordinators of a cluster: make one with `volley coordinator init`")
+	}
+	if o.auditSpace != "" {
+		return usagef("--audit-space is for the coordinators of a cluster, since only they have an audit log")
 	}
 	if o.advertise != "" {
 		return usagef("--advertise is for the coordinators of a cluster: make one with `volley coordinator init`")
@@ -152,8 +161,8 @@ func runCoordinator(ctx context.Context, a *app, o coordinatorOptions) (err erro
 }
 
 // serveCluster runs a coordinator that is a member of a cluster.
-func serveCluster(ctx context.Context, c coordinator.Config, wall string) (err error) {
-	if c.Audit, err = openAudit(c.DataDir); err != nil {
+func serveCluster(ctx context.Context, c coordinator.Config, wall string, auditBytes int64) (err error) {
+	if c.Audit, err = openAudit(c, auditBytes); err != nil {
 		return inUseError(c.Listen, err)
 	}
 	defer func() { err = errors.Join(err, c.Audit.Close()) }()

@@ -23,6 +23,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/gossip"
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/internal/text/render"
 )
 
 // Entries in the data directory of a cluster's coordinator, beside the journal.
@@ -295,7 +296,22 @@ func renewCertificateLoop(ctx context.Context, ca *pki.CA, dir string, log *slog
 	}
 }
 
-// openAudit opens the audit log of a coordinator.
-func openAudit(data string) (*audit.Log, error) {
-	return audit.Open(filepath.Join(data, auditDir), audit.Options{InnerLocks: []string{coordinator.LockPath(data)}})
+// openAudit opens the audit log of a coordinator. keepBytes is as in audit.Options.
+func openAudit(c coordinator.Config, keepBytes int64) (*audit.Log, error) {
+	return audit.Open(filepath.Join(c.DataDir, auditDir), audit.Options{InnerLocks: []string{coordinator.LockPath(c.DataDir)}, KeepBytes: keepBytes, Logger: c.Logger})
+}
+
+// parseAuditSpace returns the bytes of --audit-space; 0: there is no bound.
+func parseAuditSpace(text string) (int64, error) {
+	if text == "" {
+		return 0, nil
+	}
+	bytes, err := render.ParseBytes(text)
+	if err != nil {
+		return 0, usagef("--audit-space %q: %w", text, err)
+	}
+	if bytes < audit.MinKeepBytes {
+		return 0, usagef("--audit-space %q: want at least %s, or leave it out to keep all", text, render.Bytes(audit.MinKeepBytes))
+	}
+	return bytes, nil
 }

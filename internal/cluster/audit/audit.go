@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -53,8 +54,10 @@ func (e *Entry) Refused() bool { return e.Code != "OK" }
 type Options struct {
 	// InnerLocks is dirlock.Options.Inner for the lock of the directory.
 	InnerLocks []string
-	// MaxBytes of one file. Default: 64 MiB.
+	// MaxBytes of one file. Default: 64 MiB, or an eighth of KeepBytes if that is less.
 	MaxBytes int64
+	// KeepBytes bounds all files together: the oldest are deleted. It is at least MinKeepBytes. Default: all are kept.
+	KeepBytes int64
 	// SyncEvery is the longest time that a line stays unsynced. Default: 1 s.
 	SyncEvery time.Duration
 	// Refusals is how many refused calls are recorded per second; the rest are only counted. Without a
@@ -96,6 +99,8 @@ type Log struct {
 	seq   uint64 // of the last line
 	last  string // its hash
 	dirty bool
+	// mayBeTooLarge is set when a file was begun, until trim has looked.
+	mayBeTooLarge bool
 	// torn is set if the file may end in a partial line, which must be removed before the next write.
 	torn bool
 	// failed is why the last line, or the last sync, did not reach the disk.
@@ -113,8 +118,14 @@ type Log struct {
 
 // Open opens the log of a directory, which it makes, and repairs its end.
 func Open(dir string, o Options) (*Log, error) {
+	if o.KeepBytes != 0 && o.KeepBytes < MinKeepBytes {
+		return nil, fmt.Errorf("open the audit log: a bound of %d bytes is below %d", o.KeepBytes, MinKeepBytes)
+	}
 	if o.MaxBytes <= 0 {
 		o.MaxBytes = 64 << 20
+	}
+	if o.KeepBytes > 0 {
+		o.MaxBytes = min(o.MaxBytes, o.KeepBytes/leastFiles)
 	}
 	if o.SyncEvery <= 0 {
 		o.SyncEvery = time.Second
@@ -146,6 +157,8 @@ func Open(dir string, o Options) (*Log, error) {
 		_ = l.lock.Release()
 		return nil, fmt.Errorf("open the audit log: %w", err)
 	}
+	l.mayBeTooLarge = true
+	l.trim()
 	go l.syncLoop()
 	return l, nil
 }
@@ -204,6 +217,7 @@ func (l *Log) createFile() error {
 		return err
 	}
 	l.file, l.size = f, 0
+	l.mayBeTooLarge = true
 	d, err := os.Open(l.dir)
 	if err != nil {
 		return err
@@ -253,6 +267,7 @@ func (l *Log) Append(e Entry) error {
 	err := l.catchUp()
 	if err == nil {
 		if err = l.writeEntry(&e); err == nil {
+			l.trim()
 			return nil
 		}
 		l.failed = err
@@ -383,6 +398,44 @@ func (l *Log) rotate() error {
 	return errors.Join(err, old.Close())
 }
 
+// trim keeps Options.KeepBytes. After an error it is tried again with the next file, and the log goes on.
+func (l *Log) trim() {
+	if l.opts.KeepBytes == 0 || !l.mayBeTooLarge || l.failed != nil {
+		return
+	}
+	var err error
+	if l.size >= l.opts.MaxBytes { // as one from before the bound, which could not go otherwise
+		err = l.rotate()
+	}
+	l.mayBeTooLarge = false
+	if err == nil {
+		err = l.deleteOldFiles()
+	}
+	if err != nil {
+		l.opts.Logger.Error("cannot delete old audit files", "error", err)
+	}
+}
+
+// deleteOldFiles records first what it deletes, so that the chain tells this from a loss. The oldest goes first, which
+// leaves a whole chain at each step.
+func (l *Log) deleteOldFiles() error {
+	old, lastLine, err := findSurplus(l.dir, l.opts.KeepBytes-l.opts.MaxBytes)
+	if err != nil || len(old) == 0 {
+		return err
+	}
+	detail := fmt.Sprintf("deleting lines %d to %d, to keep the log within %d bytes", old[0].first, lastLine, l.opts.KeepBytes)
+	if err := l.writeEntry(&Entry{Who: "coordinator", Method: trimMethod, Object: strconv.FormatUint(lastLine, 10), Code: "OK", Detail: detail, Sync: true}); err != nil {
+		l.failed = err
+		return err
+	}
+	for _, f := range old {
+		if err := os.Remove(filepath.Join(l.dir, f.name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (l *Log) sync() error {
 	if !l.dirty {
 		return nil
@@ -413,6 +466,7 @@ func (l *Log) syncLoop() {
 		if l.suppressed > 0 && l.opts.Now().Sub(l.window) >= time.Second {
 			l.recordSuppressed()
 		}
+		l.trim()
 		file, dirty := l.file, l.dirty
 		l.dirty = false
 		l.mu.Unlock()

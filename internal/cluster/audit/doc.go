@@ -12,9 +12,13 @@
 // # Files
 //
 // A directory of files audit-<number of the first line>.jsonl, mode 0600. A file that has grown beyond
-// Options.MaxBytes is followed by another, whose first line has the hash of the last one before. Files
-// are never removed; retention is up to the operator. Verify accepts a chain whose oldest files are
-// gone, and reports its first line.
+// Options.MaxBytes is followed by another, whose first line has the hash of the last one before. Verify
+// accepts a chain whose oldest files are gone, and reports its first line.
+//
+// Files are deleted only with Options.KeepBytes: the oldest, when the log is opened and when a file is
+// begun, after a line "audit.trim" is on the disk. The bound may be exceeded by a few lines. Only a
+// regular file counts that has the exact name and begins with the line of that number. An anchor among
+// the deleted lines proves nothing any more, so Verify still fails, with ErrAnchorTrimmed.
 //
 // # Durability
 //

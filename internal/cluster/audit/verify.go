@@ -66,6 +66,9 @@ func (e *ChainError) Error() string { return fmt.Sprintf("%s:%d: %s", e.File, e.
 // ErrAnchor: a line that was there is not there any more, or is another.
 var ErrAnchor = errors.New("the anchor is not in the chain: lines were removed or rewritten")
 
+// ErrAnchorTrimmed takes the place of ErrAnchor for a line that the log says it has deleted, to keep Options.KeepBytes.
+var ErrAnchorTrimmed = errors.New("the anchor is older than what the log keeps")
+
 // logFile of a log.
 type logFile struct {
 	name  string
@@ -155,7 +158,28 @@ func scanEnd(path string) (fileEnd, error) {
 // Verify reads the log of a directory, which may be in use, and returns the first line that breaks the
 // chain as a *ChainError. Anchors are lines that must be in the chain.
 func Verify(dir string, anchors ...Anchor) (Report, error) {
+	for {
+		r, err := verifyOnce(dir, slices.Clone(anchors))
+		if !errors.Is(err, errVanished) {
+			return r, err
+		}
+	}
+}
+
+// errVanished: a listed file is gone, as when the log was trimmed meanwhile.
+var errVanished = errors.New("a file of the audit log has vanished")
+
+func hasVanished(path string, err error) bool {
+	if !errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	_, err = os.Lstat(path) // a dangling link is still there
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+func verifyOnce(dir string, anchors []Anchor) (Report, error) {
 	var r Report
+	var trimmedUpTo uint64
 	files, err := listFiles(dir)
 	if err == nil && len(files) == 0 {
 		err = fmt.Errorf("%s: %w: there is no audit log", dir, fs.ErrNotExist)
@@ -199,11 +223,17 @@ func Verify(dir string, anchors ...Anchor) (Report, error) {
 			case first:
 				r.First = e.Seq
 			}
+			if e.Method == trimMethod {
+				trimmedUpTo, _ = strconv.ParseUint(e.Object, 10, 64) // 0 excuses nothing
+			}
 			r.Lines++
 			r.Head = Anchor{e.Seq, hashLine(text)}
 			anchors = slices.DeleteFunc(anchors, func(a Anchor) bool { return a == r.Head })
 			return true
 		})
+		if hasVanished(filepath.Join(dir, f.name), err) {
+			return r, errVanished
+		}
 		if err = errors.Join(bad, err); err != nil {
 			if b, ok := errors.AsType[*ChainError](err); ok {
 				return r, b
@@ -212,8 +242,13 @@ func Verify(dir string, anchors ...Anchor) (Report, error) {
 		}
 		r.Files++
 	}
+	for _, a := range anchors {
+		if a.Seq >= r.First || a.Seq > trimmedUpTo {
+			return r, fmt.Errorf("%w: line %d", ErrAnchor, a.Seq)
+		}
+	}
 	if len(anchors) > 0 {
-		return r, fmt.Errorf("%w: line %d", ErrAnchor, anchors[0].Seq)
+		return r, fmt.Errorf("%w: line %d, and it begins with line %d", ErrAnchorTrimmed, anchors[0].Seq, r.First)
 	}
 	return r, nil
 }
@@ -242,7 +277,7 @@ func Read(dir string) iter.Seq2[Entry, error] {
 			if !more {
 				return
 			}
-			if err != nil {
+			if err != nil && !hasVanished(filepath.Join(dir, f.name), err) {
 				yield(Entry{}, fmt.Errorf("read the audit log: %w", err))
 				return
 			}
