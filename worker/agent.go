@@ -277,6 +277,7 @@ func (a *Agent) openProcesses() error {
 			ReleaseIdleJobs:   a.sched.releaseIdleJobs,
 			MachineEnd:        a.machine.nearEnd.Load,
 			Exec:              a.execOnNode,
+			DiskRoomChanged:   a.link.wakeWriter,
 			HostChanged:       a.mu.lockAndNotify,
 			SupervisorStarted: a.heartbeat.wake,
 			LocateImage:       a.images.locate,

@@ -340,6 +340,8 @@ func (c *connector) writeLoop(ctx context.Context, s *session) error {
 	sentDrain := c.mustSendReady()
 	store := c.cfg.OutputStore
 	var disk *volleyv1.DiskShortage // last sent
+	// diskRoom waits for the next message, unless it is urgent.
+	var seenDiskRoom, diskRoom *volleyv1.DiskRoom
 	sentStoreError := ""
 	sentFault := ""
 	for {
@@ -376,6 +378,9 @@ func (c *connector) writeLoop(ctx context.Context, s *session) error {
 		c.sched.waits.takeNews(m)
 		if c.procs != nil {
 			m.Silences = c.procs.Hangs.TakeNews()
+			news, isUrgent := c.procs.TakeDiskNews(&seenDiskRoom)
+			diskRoom = cmp.Or(news, diskRoom)
+			m.Heartbeat = m.GetHeartbeat() || isUrgent
 		}
 		m.TaskSamples = c.sampler.TakeNews(&s.tasks)
 		m.UnixAccounts = s.accounts.TakeNews()
@@ -416,6 +421,8 @@ func (c *connector) writeLoop(ctx context.Context, s *session) error {
 			m.StoreError = new(failure)
 			sentStoreError = failure
 		}
+		m.DiskRoom = diskRoom
+		diskRoom = nil
 		if err := s.stream.Send(m); err != nil {
 			return err
 		}

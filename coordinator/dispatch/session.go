@@ -302,6 +302,7 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 	if err := journalNodeAccounts(ctx, s, m.GetUnixAccounts()); err != nil {
 		return s.d.unavailable(err)
 	}
+	hintDisk(ctx, s, m) // before the report, whose failed task would be granted to the next node
 	if m.GetReport() != nil {
 		r := s.d.malformed.replace(s.hello.GetName(), m.GetReport())
 		if s.d.scoreReport != nil {
@@ -348,14 +349,6 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 	}
 	if m.GetWaits() != nil || m.GetDisk() != nil || m.GetSilences() != nil {
 		s.d.noteWaits(s, m)
-	}
-	if m.GetDisk() != nil && s.isCurrent() {
-		// After an error, the worker's tasks wait for space there.
-		_ = s.d.engine.View(ctx, func(st *state.State) {
-			if w := st.WorkerByNode(node); w != nil {
-				w.SetFullDisk(m.GetDisk().GetPath() != "")
-			}
-		})
 	}
 	if m.GetImages() != nil {
 		s.d.images.report(s, m.GetImages())

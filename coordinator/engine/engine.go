@@ -455,6 +455,16 @@ func (e *Engine) Touch(ctx context.Context, node string, epoch uint64) error {
 	return e.send(ctx, e.fromWorkers, touch{node, epoch})
 }
 
+// Hint has the leader call f, which may set what is in no entry. That happens before anything that the caller sends
+// later with Send. It does not wait for it.
+func (e *Engine) Hint(ctx context.Context, f func(*state.State)) error {
+	return e.send(ctx, e.fromWorkers, signal(func(c *Core) {
+		if c.leading {
+			f(c.state)
+		}
+	}))
+}
+
 // Suspect takes a hint that a worker may be dead, and says whether to probe it
 // now, see Core.Suspect. It blocks until the engine has taken the hint.
 func (e *Engine) Suspect(ctx context.Context, node string, epoch, session uint64) (probe bool, err error) {

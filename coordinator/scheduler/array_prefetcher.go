@@ -180,7 +180,7 @@ func (ap *arrayPrefetcher) queuedTasks(j *state.Job, w *state.Worker) uint64 {
 	if each == 0 || each > ap.targetUS/2 || failsJobsOfUser(r.s, j, w) {
 		return 0
 	}
-	give := min(ap.targetUS/each, j.Ready(), r.p.opts.MaxLease)
+	give := min(ap.targetUS/each, j.Ready(), r.p.opts.MaxLease, tasksAllowedByDisk(r.s, j, w))
 	if give < j.Ready() && leasesOn(w, j) > 1 {
 		return 0
 	}

@@ -79,6 +79,12 @@
 // failing_users.go). Failures never keep other users away, and multi-node jobs avoid no host in this way.
 // A launched worker whose disk is full loses its unstarted tasks if another host may take them.
 //
+// A job that has filled a node's disk goes on elsewhere only if all its remaining tasks would fit on the other disks, by
+// the mean of those on the full one (judgeDiskFillers in disk_fillers.go). Otherwise it is paused: it starts no task, keeps
+// no room and asks for no machine, until the node has space or is drained, or for 12 hours. Running tasks go on.
+// A job that runs on all nodes would fill them at once. So if its ended tasks have taken half of a permanent node's room and
+// the rest will not fit, it is confined to that node.
+//
 // # Order
 //
 // Higher tiers first; within a tier, owners in the fair order of state.Lines. Of one owner's

@@ -413,6 +413,7 @@ func explainRunnableInPool(s *state.State, j *state.Job, what, waits string, h H
 			r.Remedy = "remove `gpu` from `resources` or --gpus from the line, or add a node with GPUs, as with --on ssh:HOST; only NVIDIA's are detected, and `volley worker --gpus N` offers those of AMD or Apple"
 		}
 		n.explainRefusals(r)
+	case explainDiskPause(s, j, what+" "+waits, now, r):
 	case explainQuota(s, j, what, waits, r):
 	case j.ConcurrencyLeft() == 0:
 		explainConcurrency(j, what, waits, r)

@@ -128,7 +128,7 @@ func stopsUnderWay(s *state.State, j *state.Job, kept []state.KeptRoom, now int6
 	if len(kept) > 1 {
 		where = plural(uint64(len(kept)), "node")
 	}
-	if slots == 0 && wantedTasks(j) > 0 && grantableTasks(s, j) == 0 {
+	if slots == 0 && wantedTasks(s, j) > 0 && grantableTasks(s, j) == 0 {
 		return "room is kept for it on " + where + ", and tasks that hold the quota are being preempted" + formatGraceLeft(s, preemptedLeases(s, j.ID), now)
 	}
 	if slots == 0 {

@@ -21,7 +21,7 @@ func explainSharedHosts(s *state.State, j *state.Job, what string, now int64, r 
 	if j.WaitingIn() == nil || r.GetTier() == volleyv1.WaitTier_WAIT_TIER_LIMIT {
 		return
 	}
-	var taken, avoided, full, rules []string
+	var taken, avoided, full, tooSmall, rules []string
 	whose := "its tasks"
 	for _, w := range s.Workers() {
 		if w.Status != state.NodeReady || !j.Place.Matches(w) {
@@ -29,6 +29,8 @@ func explainSharedHosts(s *state.State, j *state.Job, what string, now int64, r 
 		}
 		if w.HasFullDisk() {
 			full = append(full, s.Launches().HostOf(w))
+		} else if tasksAllowedByDisk(s, j, w) == 0 {
+			tooSmall = append(tooSmall, s.Launches().HostOf(w))
 		} else if len(avoided) < maxNamedObstacles && AvoidsWorker(s, j, w, now) {
 			avoided = append(avoided, s.Launches().HostOf(w))
 			if findAvoidanceOfUser(s, j, w, now) != avoidNothing {
@@ -60,6 +62,9 @@ func explainSharedHosts(s *state.State, j *state.Job, what string, now int64, r 
 	}
 	if len(full) > 0 {
 		r.Reason += "; a full disk keeps tasks from starting on " + strings.Join(full[:min(len(full), maxNamedObstacles)], ", ") + " (see `volley nodes`, and `volley du` for the jobs that hold the space)"
+	}
+	if len(tooSmall) > 0 {
+		r.Reason += "; more of its tasks would fill the disk of " + strings.Join(tooSmall[:min(len(tooSmall), maxNamedObstacles)], ", ") + " too"
 	}
 	if len(avoided) > 0 {
 		r.Reason += "; the job avoids " + strings.Join(avoided, ", ") + ", where " + whose + " have failed"

@@ -163,7 +163,7 @@ func (a *workAhead) competesForWorker(c *state.Class) bool {
 	if tasks, _ := a.s.QuotaLeft(a.s.Job(c.Jobs()[0])); tasks == 0 {
 		return false
 	}
-	if a.isReservedFrom(c) || !slices.ContainsFunc(c.Jobs(), func(id uint64) bool { return !a.s.Job(id).WaitsForPermits() }) {
+	if a.isReservedFrom(c) || !slices.ContainsFunc(c.Jobs(), func(id uint64) bool { return !isStalled(a.s, a.s.Job(id)) }) {
 		return false // it does not wait for room
 	}
 	// Where workers end, the answer depends on the estimate of the class's first job.

@@ -38,7 +38,7 @@ const (
 
 // findAvoidance returns the strongest of the reasons to avoid the worker. now is in Unix milliseconds.
 func findAvoidance(s *state.State, j *state.Job, w *state.Worker, now int64) avoidance {
-	if avoidsFullDisk(s, j, w) {
+	if avoidsFullDisk(s, j, w) || tasksAllowedByDisk(s, j, w) == 0 {
 		return avoidAll
 	}
 	return max(findAvoidanceOfJob(s, j, w, now), findAvoidanceOfUser(s, j, w, now))
@@ -78,7 +78,7 @@ func findAvoidanceOfJob(s *state.State, j *state.Job, w *state.Worker, now int64
 func isBetterHost(s *state.State, j *state.Job, w *state.Worker, than string) bool {
 	host := s.Launches().HostOf(w)
 	o := j.OutcomesOn(host)
-	if failsJobsOfUser(s, j, w) {
+	if failsJobsOfUser(s, j, w) || tasksAllowedByDisk(s, j, w) == 0 {
 		return false
 	}
 	return host != than && w.Status == state.NodeReady && !w.HasFullDisk() && (o.Failures == 0 || o.HasSucceeded && !o.IsSuspect())

@@ -20,9 +20,14 @@ func avoidsFullDisk(s *state.State, j *state.Job, w *state.Worker) bool {
 
 // fitsNodeWithSpace counts busy nodes too: a job that waited on the full one would lose its turn there.
 func fitsNodeWithSpace(s *state.State, j *state.Job) bool {
+	needs := needsOfJob(s, j)
+	return slices.ContainsFunc(s.Workers(), func(w *state.Worker) bool { return canStartTasks(w) && needs.fitsOn(w) })
+}
+
+func needsOfJob(s *state.State, j *state.Job) classNeeds {
 	needs := classNeeds{key: state.ClassKey{Shape: j.Shape}, place: &j.Place, taskEnd: taskEndIfStarted(s, j)}
 	needs.keepsOffDevices = j.Shape.GPU == 0 && s.KeepsOffDevices(j.Spec.GetQueue(), j.Shape, &j.Place)
-	return slices.ContainsFunc(s.Workers(), func(w *state.Worker) bool { return canStartTasks(w) && needs.fitsOn(w) })
+	return needs
 }
 
 // canStartTasks reports whether room on the worker is worth waiting or preempting for.

@@ -42,7 +42,7 @@ func (g keptRoomGranter) grantKeptRoom() {
 func (g keptRoomGranter) releaseUnwanted(job uint64, quotas *state.QuotaForecast) {
 	j, wanted := g.s.Job(job), uint64(0)
 	if j != nil {
-		wanted = wantedTasks(j)
+		wanted = wantedTasks(g.s, j)
 	}
 	rooms := g.s.Preemptions().KeptFor(job)
 	if wanted > 0 && j.MultiNode() != nil {
@@ -64,8 +64,8 @@ func (g keptRoomGranter) releaseUnwanted(job uint64, quotas *state.QuotaForecast
 }
 
 // wantedTasks returns how many tasks of a job could start if there were room and no quota.
-func wantedTasks(j *state.Job) uint64 {
-	if j.WaitsForPermits() {
+func wantedTasks(s *state.State, j *state.Job) uint64 {
+	if isStalled(s, j) {
 		return 0
 	}
 	return min(j.Ready(), j.ConcurrencyLeft())
@@ -74,7 +74,7 @@ func wantedTasks(j *state.Job) uint64 {
 // grantableTasks returns how many tasks of a job could start if there were room.
 func grantableTasks(s *state.State, j *state.Job) uint64 {
 	quota, _ := s.QuotaLeft(j)
-	return min(wantedTasks(j), quota)
+	return min(wantedTasks(s, j), quota)
 }
 
 // repair handles room that the worker will not have after all, as when a task had started before it was asked
@@ -118,6 +118,9 @@ func roomBefore(s *state.State, k state.KeptRoom) state.Room {
 
 // mayStartOn repeats those checks of a worker whose answer may have changed since room was kept on it.
 func mayStartOn(s *state.State, j *state.Job, w *state.Worker) bool {
+	if tasksAllowedByDisk(s, j, w) == 0 {
+		return false
+	}
 	return canStartTasks(w) && j.Place.Matches(w) && !jobOutlivesWorker(s, j, w)
 }
 
@@ -147,7 +150,7 @@ func (g keptRoomGranter) grantKeptOn(num uint32) {
 	w := g.s.Worker(num)
 	for _, k := range slices.Clone(g.s.Preemptions().KeptOn(num)) {
 		switch j := jobOfRoom(g.s, k); {
-		case j == nil || !mayStartOn(g.s, j, w) || wantedTasks(j) == 0:
+		case j == nil || !mayStartOn(g.s, j, w) || wantedTasks(g.s, j) == 0:
 			g.release(k)
 		case grantableTasks(g.s, j) == 0: // it waits for the quota of its victims, see releaseUnwanted
 		case j.MultiNode() != nil:

@@ -235,7 +235,7 @@ func tasksToPreemptFor(s *state.State, j *state.Job, freeingQuota bool) uint64 {
 	for _, k := range s.Preemptions().KeptFor(j.ID) {
 		kept += uint64(k.Count)
 	}
-	wanted := min(wantedTasks(j), tasksWithPermits(s, j))
+	wanted := min(wantedTasks(s, j), tasksWithPermits(s, j))
 	if j.MultiNode() != nil {
 		wanted = min(wanted, 1)
 	}

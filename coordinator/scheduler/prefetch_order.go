@@ -167,7 +167,7 @@ func (pf *prefetcher) waitsFor(c *state.Class, holder *state.Lease) bool {
 			quota.Subject.IsPool() && s.Pools().HasChoice(first) && slices.Contains(s.Pools().Choices(first), holder.Pool())
 		return !quota.NeverFits() && quota.Resource != state.QuotaGPUs && isShared
 	}
-	return c.Key.MultiNode == "" && !first.WaitsForPermits() && pf.needsOf(first).fitsOn(s.Worker(holder.Worker))
+	return c.Key.MultiNode == "" && !isStalled(s, first) && pf.needsOf(first).fitsOn(s.Worker(holder.Worker))
 }
 
 func (pf *prefetcher) needsOf(j *state.Job) classNeeds {

@@ -233,18 +233,22 @@ func (r *round) isHeldBack(c *state.Class) bool {
 		multi := r.s.Job(c.Jobs()[0]).MultiNode()
 		return r.p.capacity.unreservedTasks(r.s, c, cpus*uint64(multi.LeastNodes())*multi.RanksPerNode()) == 0
 	}
-	return r.allWaitForPermits(c) || r.p.capacity.unreservedTasks(r.s, c, cpus) == 0
+	return r.allAreStalled(c) || r.p.capacity.unreservedTasks(r.s, c, cpus) == 0
 }
 
-// allWaitForPermits reports whether tasks of all jobs of the class wait for permits of limits. Such
-// a class gets no more workers and keeps no room from others; only the backlog of its workers is
-// refilled.
-func (r *round) allWaitForPermits(c *state.Class) bool {
+// isStalled reports whether room would not help a job: its tasks wait for permits of limits, or it has filled a disk.
+func isStalled(s *state.State, j *state.Job) bool {
+	return j.WaitsForPermits() || s.Disks().IsPaused(j)
+}
+
+// allAreStalled reports whether all jobs of the class are. Such a class gets no more workers and keeps no room from
+// others; only the backlog of those that wait for permits is refilled.
+func (r *round) allAreStalled(c *state.Class) bool {
 	for n, id := range c.Jobs() {
 		if id > r.maxJobID && n > 0 {
 			break
 		}
-		if !r.s.Job(id).WaitsForPermits() {
+		if !isStalled(r.s, r.s.Job(id)) {
 			return false
 		}
 	}
@@ -415,6 +419,10 @@ func (r *round) grantInPool(j *state.Job, w *state.Worker) bool {
 	gap, backlog := r.reserved.backfillTasks(j, w)
 	if r.onlySpareRoom {
 		gap, backlog = min(gap, r.reserved.spareTasks(w, j.Shape)), false
+	}
+	if allowed := tasksAllowedByDisk(r.s, j, w); allowed < math.MaxUint64 {
+		gap = min(gap, allowed)
+		backlog = backlog && allowed > r.leaseSize(j, attempt, min(gap, leasesOn(w, j)), 1)
 	}
 	if gap == 0 {
 		return false

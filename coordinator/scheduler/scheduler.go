@@ -130,6 +130,7 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 	sortPermanentFirst(s, dirty)
 	r := &round{p: p, s: s, reserved: &p.reservations, emit: emit, dirty: dirty, all: all, maxJobID: math.MaxUint64}
 	p.firstLeases.correctGuesses(s, all, r.reportEvery(), r.backlogTime(), emit)
+	judgeDiskFillers(r)
 	p.reservers.begin(r)
 	p.pools.begin(r)
 	keptRoomGranter{r}.grantKeptRoom()

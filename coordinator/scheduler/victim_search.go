@@ -386,7 +386,7 @@ func (vs *victimSearch) mayPreemptOn(needs classNeeds, w *state.Worker) bool {
 			return false
 		}
 	}
-	if w.HasFullDisk() {
+	if w.HasFullDisk() || tasksAllowedByDisk(vs.s, j, w) == 0 {
 		return false
 	}
 	return needs.mayRunOn(w) && !jobOutlivesWorker(vs.s, j, w) &&

@@ -95,7 +95,7 @@ func (f warmFeeder) missingTasks(j *state.Job, l *state.Lease) uint64 {
 
 // mayExtend reports whether the job's next tasks could run under the lease. A retry cannot, so the lease runs out for it.
 func (f warmFeeder) mayExtend(j *state.Job, l *state.Lease, w *state.Worker) bool {
-	if w.HasFullDisk() || j.ExceedsConcurrency() {
+	if w.HasFullDisk() || j.ExceedsConcurrency() || tasksAllowedByDisk(f.r.s, j, w) == 0 {
 		return false
 	}
 	s := f.r.s

@@ -39,6 +39,9 @@ type WaitsOf func(*state.Lease) (tasks uint64, until int64)
 
 // CaptureWithWaits is Capture for a caller who knows which tasks do not get on.
 func CaptureWithWaits(s *state.State, j *state.Job, now int64, waitsOf WaitsOf) *Model {
+	if s.Disks().IsPaused(j) {
+		return nil
+	}
 	if j.Ready() == 0 || j.Spec.GetMultiNode() != nil || j.WaitsForPermits() || roomUnderLimits(s, j) == 0 {
 		return nil
 	}

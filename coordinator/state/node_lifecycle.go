@@ -88,6 +88,7 @@ func (nl *nodeLifecycle) hello(h *volleyv1.Hello, launch *volleyv1.Launch) (Resu
 	nl.workers.dirty.add(w.Num)
 	w.Session++
 	w.hasFullDisk = false
+	w.diskRoom = nil
 	nl.step.emit(HelloEffect{Worker: w.Num, Hello: h, Session: w.Session})
 	nl.announceDrain(w)
 	for _, i := range failed {

@@ -95,6 +95,7 @@ type State struct {
 	attempts    runAttempts
 	outboxes    OutboxTable
 	launches    LaunchTable
+	disks       DiskHints
 }
 
 // New returns the state of an empty cluster.
@@ -696,6 +697,9 @@ func (s *State) deletePool(name string) (Result, error) {
 	s.workers.queuesChanged()
 	return Result{}, nil
 }
+
+// Disks returns the hints about the disks of workers.
+func (s *State) Disks() *DiskHints { return &s.disks }
 
 // Freeze copies the state. The copy may be written by another goroutine.
 func (s *State) Freeze() *Frozen {

@@ -47,6 +47,9 @@ type Worker struct {
 	slotChanges uint64
 	// hasFullDisk is what the current session has said. It is in no entry and no snapshot.
 	hasFullDisk bool
+	// diskRoom is likewise, and came at diskRoomAt, in Unix milliseconds. See DiskHints.
+	diskRoom   *volleyv1.DiskRoom
+	diskRoomAt int64
 	// unixAccounts outlasts a session, but not the process.
 	unixAccounts nodeAccounts
 	// drain is replaced, never written to: frozen copies share it.
@@ -86,6 +89,9 @@ func (w *Worker) SetFullDisk(isFull bool) { w.hasFullDisk = isFull }
 
 // HasFullDisk returns what SetFullDisk has noted.
 func (w *Worker) HasFullDisk() bool { return w.hasFullDisk }
+
+// DiskRoom returns what DiskHints.SetRoom has noted; nil: nothing.
+func (w *Worker) DiskRoom() *volleyv1.DiskRoom { return w.diskRoom }
 
 // NodeID is the stable id of the worker's node.
 func (w *Worker) NodeID() string { return w.Hello.GetNodeId() }

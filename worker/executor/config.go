@@ -145,6 +145,8 @@ type Agent struct {
 	HostChanged func()
 	// SetDiskShortage stops the starting of tasks, or with nil resumes it.
 	SetDiskShortage func(*volleyv1.DiskShortage)
+	// DiskRoomChanged is called when Processes.TakeDiskNews has news. It may be nil.
+	DiskRoomChanged func()
 	// SupervisorStarted is called when a job needs the on-demand supervisor and it is running.
 	SupervisorStarted func()
 	// LocateImage and ImagesChanged are Locate and OnChange of imagestore.Options. They may be nil.

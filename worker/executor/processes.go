@@ -114,6 +114,11 @@ type Processes struct {
 	workdirVisits workdirVisits
 }
 
+// TakeDiskNews is taskdisk.Jobs.TakeNews.
+func (p *Processes) TakeDiskNews(seen **volleyv1.DiskRoom) (news *volleyv1.DiskRoom, isUrgent bool) {
+	return p.diskGuard.Jobs.TakeNews(seen)
+}
+
 // Open takes over the supervisor of an earlier agent, or kills what that agent's tasks left running (which
 // takes up to two seconds), and opens the stores.
 func Open(cfg Config) (p *Processes, err error) {
@@ -123,11 +128,21 @@ func Open(cfg Config) (p *Processes, err error) {
 		proxy: limit.NewProxy(cfg.Logger, forbiddenAddrs(cfg.Sandbox)),
 		Disk: diskspace.New(diskspace.Config{
 			Dirs: []string{cfg.DataDir, cfg.path(outputDir), cfg.path(workDir)}, MinBytes: cfg.MinFreeBytes,
-			OnChange: cfg.Agent.SetDiskShortage, Stat: cfg.StatDisk, Logger: cfg.Logger,
+			Stat: cfg.StatDisk, Logger: cfg.Logger,
+			OnChange: func(shortage *volleyv1.DiskShortage) {
+				cfg.Agent.SetDiskShortage(shortage)
+				p.diskGuard.Wake()
+			},
 		}),
 	}
 	p.space = newSpaceKeeper(p)
-	p.diskGuard = taskdisk.New(taskdisk.Config{Dir: p.work, MinBytes: cfg.MinFreeBytes, Stat: cfg.StatDisk, OnShortage: p.Disk.Check})
+	p.diskGuard = taskdisk.New(taskdisk.Config{
+		Dir: p.work, MinBytes: cfg.MinFreeBytes, Stat: cfg.StatDisk, OnShortage: p.Disk.Check, OnNews: cfg.Agent.DiskRoomChanged,
+		LogBytes: func() map[uint64]int64 {
+			bytes, _ := output.BytesByJob(cfg.path(outputDir)) // without them, the files still count
+			return bytes
+		},
+	})
 	p.Hangs.p = p
 	p.Shells.p = p
 	addSpareProc()

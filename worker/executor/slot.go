@@ -141,6 +141,7 @@ func (s *Slot) Run(t *Task, r *Result) {
 	defer s.waits.NoteSlots(t.Permit)()
 	defer nameFailureAsECS(t.Spec, r)
 	defer excuseStartOnFullDisk(s.p, t, r)
+	s.p.diskGuard.Jobs.NoteTasks(t.Job, max(t.Count, 1))
 	if s.warm != nil || len(t.Displaced) > 0 {
 		s.makeRoom(t)
 	}

@@ -477,7 +477,7 @@ type DiskRoom struct {
 	// What may be written before the worker stops starting tasks.
 	Bytes  int64 `protobuf:"varint,1,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	Inodes int64 `protobuf:"varint,2,opt,name=inodes,proto3" json:"inodes,omitempty"`
-	// Empty unless the disk is full.
+	// Empty until the disk is full, or half of its room has gone during a job.
 	Fillers       []*DiskFiller `protobuf:"bytes,3,rep,name=fillers,proto3" json:"fillers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -534,16 +534,16 @@ func (x *DiskRoom) GetFillers() []*DiskFiller {
 	return nil
 }
 
-// DiskFiller is a job whose files have filled a node's disk.
+// DiskFiller is a job whose files have filled a node's disk, or are filling it.
 type DiskFiller struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Job   uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
 	// What its files take there. Only the one that the disk lacks is set.
 	Bytes  int64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	Inodes int64 `protobuf:"varint,3,opt,name=inodes,proto3" json:"inodes,omitempty"`
-	// How many of its tasks have started there.
+	// How many of its tasks have written them.
 	Tasks uint64 `protobuf:"varint,4,opt,name=tasks,proto3" json:"tasks,omitempty"`
-	// For how long the disk had been full when this was sent.
+	// For how long the disk had been full when this was sent; 0: it was not.
 	FullForMs     int64 `protobuf:"varint,5,opt,name=full_for_ms,json=fullForMs,proto3" json:"full_for_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

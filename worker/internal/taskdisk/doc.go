@@ -8,6 +8,10 @@
 // second apart. The free space is read more often as it shrinks, because a runaway task may delete its files the moment
 // that it fails. What a count has found is remembered with each task (see blame.go).
 //
+// Once half of the room has gone during a job, the files and logs of whole jobs are counted too, since many tasks that
+// succeed may fill a disk together (see jobs.go). The coordinator keeps such a job from filling the next node. Files in a
+// `workdir` are not counted, and a worker that starts on a full disk knows no filler.
+//
 // A folder that ranks share counts for each of them. Nothing is deleted without a cluster, or for a map that has `outputs`
 // or a warm program.
 //

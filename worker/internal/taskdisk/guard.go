@@ -41,10 +41,16 @@ type Config struct {
 	Stat func(dir string) (diskspace.Free, error)
 	// OnShortage is called when the disk is found short of space, before End returns any blame for that.
 	OnShortage func()
+	// OnNews is called when Jobs.TakeNews has some, likewise before End returns. It may be nil.
+	OnNews func()
+	// LogBytes returns the size of each job's logs. It may be nil.
+	LogBytes func() map[uint64]int64
 }
 
 // Guard watches the processes of one worker.
 type Guard struct {
+	Jobs Jobs
+
 	cfg Config
 	// begun wakes Run, so that the first process after a pause is watched from its start.
 	begun chan struct{}
@@ -64,7 +70,17 @@ func New(cfg Config) *Guard {
 	if cfg.Stat == nil {
 		cfg.Stat = diskspace.Stat
 	}
-	return &Guard{cfg: cfg, begun: make(chan struct{}, 1), running: map[*Process]bool{}}
+	g := &Guard{cfg: cfg, begun: make(chan struct{}, 1), running: map[*Process]bool{}}
+	g.Jobs.cfg = &g.cfg
+	return g
+}
+
+// Wake has an idle guard look at the disk now. It does not block.
+func (g *Guard) Wake() {
+	select {
+	case g.begun <- struct{}{}:
+	default:
+	}
 }
 
 // Run looks at the disk until ctx ends.
@@ -104,8 +120,8 @@ func (g *Guard) Begin(p *Process) {
 	p.began = time.Now()
 	p.mostFree = g.free
 	g.running[p] = true
-	if g.isIdle && len(g.begun) == 0 {
-		g.begun <- struct{}{}
+	if g.isIdle {
+		g.Wake()
 	}
 }
 
@@ -198,6 +214,7 @@ func (g *Guard) checkShortage() (diskspace.Free, []*Process) {
 		g.layBlame(list, free)
 		g.cfg.OnShortage()
 	}
+	g.Jobs.look(free, g.isShort(free), list)
 	return free, list
 }
 

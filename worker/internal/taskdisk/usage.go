@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+	"time"
 )
 
 // usage adds up files, each once however many names it has.
@@ -16,6 +17,8 @@ type usage struct {
 	bytes, inodes int64
 	written       int64           // bytes that the processes have passed to write(2)
 	seen          map[uint64]bool // inodes that may be met again
+	deadline      time.Time       // when addTree gives up; zero: never
+	skipped       map[string]bool // folders that addTree leaves out
 }
 
 func (u *usage) addFile(stat *syscall.Stat_t) {
@@ -32,6 +35,12 @@ func (u *usage) addFile(stat *syscall.Stat_t) {
 // addTree follows no links, and skips what cannot be read. isGiven gets relative paths, and may be nil.
 func (u *usage) addTree(dir string, isGiven func(string, fs.FileInfo) bool) {
 	_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
+		if !u.deadline.IsZero() && time.Now().After(u.deadline) {
+			return filepath.SkipAll
+		}
+		if u.skipped[path] {
+			return filepath.SkipDir
+		}
 		info, stat := statWith(os.Lstat, path)
 		if stat != nil && (isGiven == nil || !isGiven(strings.TrimPrefix(path, dir+"/"), info)) {
 			u.addFile(stat)
