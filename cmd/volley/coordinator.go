@@ -162,7 +162,8 @@ func runCoordinator(ctx context.Context, a *app, o coordinatorOptions) (err erro
 
 // serveCluster runs a coordinator that is a member of a cluster.
 func serveCluster(ctx context.Context, c coordinator.Config, wall string, auditBytes int64) (err error) {
-	if c.Audit, err = openAudit(c, auditBytes); err != nil {
+	c.Audit, err = openAudit(c, auditBytes)
+	if err != nil {
 		return inUseError(c.Listen, err)
 	}
 	defer func() { err = errors.Join(err, c.Audit.Close()) }()

@@ -23,8 +23,9 @@ const longestDiskPauseMS = 12 * 3600_000
 func judgeDiskFillers(r *round) {
 	disks := r.s.Disks()
 	hasNews := disks.TakeNews()
-	isDirty := func(num uint32) bool { return r.s.Worker(num).HasFullDisk() } // a task may have failed there
-	if !hasNews && !r.all && (len(disks.Filled) == 0 || !slices.ContainsFunc(r.dirty, isDirty)) {
+	isFull := func(num uint32) bool { return r.s.Worker(num).HasFullDisk() }
+	hasResults := len(disks.Filled) > 0 && slices.ContainsFunc(r.dirty, isFull) // a task may have failed there
+	if !hasNews && !r.all && !hasResults {
 		return
 	}
 	disks.Filled = nil
@@ -40,7 +41,8 @@ func judgeDiskFillers(r *round) {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(disks.Filled)) {
-		j, f := r.s.Job(id), disks.Filled[id]
+		j := r.s.Job(id)
+		f := disks.Filled[id]
 		isTooLarge := !fitsDisks(r.s, j, f)
 		if !isTooLarge && !f.Worker.HasFullDisk() {
 			delete(disks.Filled, id)
@@ -78,14 +80,16 @@ func mayBeRestrained(j *state.Job) bool {
 // fitsDisks reports whether the tasks that have not ended would fill no further disk. That is so too if no other
 // node could run them: then they wait where they are.
 func fitsDisks(s *state.State, j *state.Job, f state.FilledDisk) bool {
-	needs, left := needsOfJob(s, j), tasksLeftOf(j)
+	needs := needsOfJob(s, j)
+	left := tasksLeftOf(j)
 	hasOtherNode := false
 	for _, w := range s.Workers() {
 		if !canStartTasks(w) || !needs.fitsOn(w) {
 			continue
 		}
 		hasOtherNode = hasOtherNode || w != f.Worker
-		if left -= min(tasksFittingDisk(s, j, f, w), left); left == 0 {
+		left -= min(tasksFittingDisk(s, j, f, w), left)
+		if left == 0 {
 			return true
 		}
 	}
@@ -100,7 +104,8 @@ func tasksLeftOf(j *state.Job) uint64 {
 // tasksFittingDisk returns for how many tasks a worker has room, if each writes the mean of those on the filled disk. If
 // they have failed there, they wanted more, and count twice. A worker that has not told its room has none.
 func tasksFittingDisk(s *state.State, j *state.Job, f state.FilledDisk, w *state.Worker) uint64 {
-	room, held := w.DiskRoom().GetBytes(), f.GetBytes()
+	room := w.DiskRoom().GetBytes()
+	held := f.GetBytes()
 	if f.GetInodes() > 0 {
 		room = w.DiskRoom().GetInodes()
 		held = f.GetInodes()
@@ -139,7 +144,8 @@ func explainDiskPause(s *state.State, j *state.Job, waits string, now int64, r *
 	if !f.IsPaused && !f.IsConfined {
 		return false
 	}
-	held, host := render.Bytes(f.GetBytes()), s.Launches().HostOf(f.Worker)
+	held := render.Bytes(f.GetBytes())
+	host := s.Launches().HostOf(f.Worker)
 	if f.GetInodes() > 0 {
 		held = plural(uint64(f.GetInodes()), "file")
 	}

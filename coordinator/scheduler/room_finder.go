@@ -84,7 +84,10 @@ func (f *roomFinder) hasRoom(d *state.Demand) bool {
 }
 
 func (f *roomFinder) fits(room *demandRoom, w *state.Worker) bool {
-	return w.Status == state.NodeReady && fits(w.Room(), room.needs.key.Shape) > 0 && f.r.reserved.spareTasks(w, room.needs.key.Shape) > 0 && room.needs.mayRunOn(w)
+	if w.Status != state.NodeReady || fits(w.Room(), room.needs.key.Shape) == 0 {
+		return false
+	}
+	return f.r.reserved.spareTasks(w, room.needs.key.Shape) > 0 && room.needs.mayRunOn(w)
 }
 
 // mayPlace is hasRoom for multi-node jobs: none has failed since a worker gained room. A full plan tries

@@ -333,7 +333,10 @@ func (r *round) grantOn(c *state.Class, w *state.Worker) {
 		return
 	}
 	// A top-up on a kept worker is left to backlogClaims: its holder may be ahead of whom it is kept for.
-	if w.Status != state.NodeReady || !r.onlyTopsUp() && r.reserved.spareTasks(w, c.Key.Shape) == 0 || !r.mayRunOn(c, w) || r.outlivesWorker(c, w) {
+	if w.Status != state.NodeReady || (!r.onlyTopsUp() && r.reserved.spareTasks(w, c.Key.Shape) == 0) {
+		return
+	}
+	if !r.mayRunOn(c, w) || r.outlivesWorker(c, w) {
 		return
 	}
 	r.onlySpareRoom = !r.onlyTopsUp() && r.reserved.kept.isClosed(w.Num)
@@ -418,7 +421,8 @@ func (r *round) grantInPool(j *state.Job, w *state.Worker) bool {
 	}
 	gap, backlog := r.reserved.backfillTasks(j, w)
 	if r.onlySpareRoom {
-		gap, backlog = min(gap, r.reserved.spareTasks(w, j.Shape)), false
+		gap = min(gap, r.reserved.spareTasks(w, j.Shape))
+		backlog = false
 	}
 	if allowed := tasksAllowedByDisk(r.s, j, w); allowed < math.MaxUint64 {
 		gap = min(gap, allowed)

@@ -16,7 +16,8 @@ const maxEndings = 512
 // Running tasks of the waiting shape are left out of the question: each leaves just the room for the next, whatever
 // has started meanwhile.
 func tasksBeside(s *state.State, key state.ClassKey, w *state.Worker, shape state.Shape) uint64 {
-	waiting, room := key.Shape, w.Room()
+	waiting := key.Shape
+	room := w.Room()
 	most := room.Fits(shape)
 	if most == 0 || waiting.Exclusive || shape.Exclusive {
 		return 0

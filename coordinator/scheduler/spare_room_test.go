@@ -107,7 +107,8 @@ func TestLaterTasksNeverDelayAnArray(t *testing.T) {
 			}
 		}
 		var array uint64
-		spec, size := draw("waiting", 12), rapid.Uint64Range(1, 6).Draw(t, "size")
+		spec := draw("waiting", 12)
+		size := rapid.Uint64Range(1, 6).Draw(t, "size")
 		both(func(c *preemptCluster) { array = c.submit("ann", "", size, spec) })
 		if pair[0].st.Job(array).Ready() == 0 {
 			return
@@ -117,7 +118,8 @@ func TestLaterTasksNeverDelayAnArray(t *testing.T) {
 		for range 8 {
 			job := rapid.Uint64Range(1, array).Draw(t, "ending job")
 			both(func(c *preemptCluster) { c.endTasks(job, 1) })
-			if alone, beside := pair[0].st.Job(array).Slots(), pair[1].st.Job(array).Slots(); beside != alone {
+			alone := pair[0].st.Job(array).Slots()
+			if beside := pair[1].st.Job(array).Slots(); beside != alone {
 				t.Fatalf("the array has %d slots, and %d without later tasks", beside, alone)
 			}
 		}

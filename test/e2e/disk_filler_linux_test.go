@@ -19,7 +19,8 @@ func TestJobFillsOnlyOneNode(t *testing.T) {
 	c := newCluster(t)
 	c.startCoordinator()
 	c.client(t.Context())
-	a, b := filepath.Join(c.dir, "a"), filepath.Join(c.dir, "b")
+	a := filepath.Join(c.dir, "a")
+	b := filepath.Join(c.dir, "b")
 	disk := newDisks(t, 128<<20, a, b) // of which a worker keeps half free
 	startWorker := func(data string) {
 		name := filepath.Base(data)

@@ -35,7 +35,8 @@ func findSurplus(dir string, keepBytes int64) (surplus []logFile, lastLine uint6
 		if !info.Mode().IsRegular() || !beginsWithLine(path, files[n].first) {
 			continue
 		}
-		if bytes += info.Size(); bytes > keepBytes {
+		bytes += info.Size()
+		if bytes > keepBytes {
 			surplus = append([]logFile{files[n]}, surplus...)
 			lastLine = max(lastLine, files[n+1].first-1)
 		}

@@ -3,6 +3,7 @@
 package taskdisk
 
 import (
+	"cmp"
 	"io/fs"
 	"maps"
 	"math"
@@ -83,9 +84,7 @@ func (js *Jobs) NoteTasks(job, count uint64) {
 func (js *Jobs) useOf(job uint64) *jobUse {
 	use := js.recent[job]
 	if use == nil {
-		if use = js.older[job]; use == nil {
-			use = &jobUse{}
-		}
+		use = cmp.Or(js.older[job], &jobUse{})
 		if js.recent == nil || len(js.recent) >= rememberedJobs {
 			js.older = js.recent
 			js.recent = map[uint64]*jobUse{}
@@ -283,7 +282,8 @@ func (js *Jobs) setFillers(free diskspace.Free, used map[uint64]*usage, uncounte
 // judge returns nil for a job that is no filler. What it holds beyond the loss is left out: that is from tasks which were
 // not counted, as before a restart.
 func (js *Jobs) judge(free diskspace.Free, use jobUse, own, largest *usage) *volleyv1.DiskFiller {
-	now, before := js.roomAt(free), js.roomAt(use.mostFree)
+	now := js.roomAt(free)
+	before := js.roomAt(use.mostFree)
 	bytes := holding{own: own.bytes, largest: largest.bytes, lost: use.mostFree.Bytes - free.Bytes, reserve: js.cfg.MinBytes}
 	inodes := holding{own: own.inodes, largest: largest.inodes, lost: use.mostFree.Inodes - free.Inodes, reserve: diskspace.MinInodes}
 	switch {

@@ -115,7 +115,8 @@ func TestOnlyTheLatestJobsAreRemembered(t *testing.T) {
 		js.NoteTasks(job+2, 1)
 		js.NoteTasks(1, 1)
 	}
-	if busy, old := js.findUse(1).tasks, js.findUse(2).tasks; busy != 3*rememberedJobs || old != 0 {
+	busy := js.findUse(1).tasks
+	if old := js.findUse(2).tasks; busy != 3*rememberedJobs || old != 0 {
 		t.Errorf("the busy job has %d tasks and the old one %d", busy, old)
 	}
 }
