@@ -3,9 +3,12 @@
 package scheduler
 
 import (
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -111,5 +114,28 @@ func TestClosedNodeIsExplained(t *testing.T) {
 			}
 			c.node("small", 1)
 		}
+	}
+}
+
+func TestJobsQueuedOnAFailingNodeAreTakenBack(t *testing.T) {
+	t.Parallel()
+	c := newShortJobs(t, 200, time.Millisecond)
+	c.connect("b", 1, 1)
+	c.plan(false)
+	for range state.SuspectAfter {
+		lease := c.leases("a", false)[0].ID
+		c.report("a", &volleyv1.LeaseReport{
+			LeaseId: lease, Finished: []uint64{0, 1}, DurationUs: []uint64{1000}, Outcome: []uint32{uint32(volleyv1.Outcome_OUTCOME_FAILED)}, ExitCode: []uint32{1},
+		})
+	}
+	c.plan(true)
+	queued := c.leases("a", true)
+	if len(queued) == 0 || slices.ContainsFunc(queued, func(l *state.Lease) bool { return l.AskedBack() == 0 }) {
+		t.Fatalf("of %d queued jobs, not all are asked back", len(queued))
+	}
+	c.handBack()
+	c.plan(true)
+	if n := len(c.leases("a", true)); n > 0 {
+		t.Errorf("%d jobs are queued there again", n)
 	}
 }

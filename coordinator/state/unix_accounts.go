@@ -80,8 +80,8 @@ func (b *AccountBindings) restore(m *journalv1.SnapshotAccess) {
 
 // nodeAccounts is what a worker process has last said of its Unix accounts. It is replaced, never written to.
 type nodeAccounts struct {
-	report   *volleyv1.NodeAccounts
-	byName   map[string]*volleyv1.NodeAccount
+	report *volleyv1.NodeAccounts
+	byName map[string]*volleyv1.NodeAccount
 	// withoutHome are the accounts whose homes it lacks.
 	withoutHome []string
 }

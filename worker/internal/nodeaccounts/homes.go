@@ -142,7 +142,7 @@ func isBareMountPoint(path string, info fs.FileInfo) bool {
 	if err != nil {
 		return false
 	}
-	defer dir.Close() //nolint:errcheck // only read
+	defer dir.Close()
 	_, err = dir.Readdirnames(1)
 	return errors.Is(err, io.EOF)
 }
