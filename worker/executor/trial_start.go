@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -72,20 +71,23 @@ func checkWritable(dir string) error {
 
 // tryProcess starts a shell as the slot starts tasks. It returns nil if that cannot be tried.
 func tryProcess(s *Slot, r *Result) error {
-	if _, err := os.Stat(trialShell); err != nil || s.warm != nil {
+	if s.warm != nil || mayLackUsers(s.p.cfg.Sandbox, s.p.nextSlot.Load()) {
+		return nil
+	}
+	if _, err := os.Stat(trialShell); err != nil {
 		return nil //nolint:nilerr // jobs that name their program need no shell
 	}
 	s.selectLauncher(s.p.Supervisor != nil && s.p.cfg.Apart == nil)
 	spec := &runner.Spec{Path: trialShell, Args: []string{"sh", "-c", ":"}, Env: []string{"VOLLEY_JOB_ID=trial"}, Dir: "/", Timeout: trialTimeout}
 	if err := s.launcher.prepareTrial(spec); err != nil {
-		return faultOfStart(err.Error())
+		return err
 	}
 	proc, err := s.launcher.start()
 	if errors.Is(err, supervisor.ErrLeaving) {
 		return nil
 	}
 	if err != nil {
-		return faultOfStart(err.Error())
+		return err
 	}
 	exit, err := proc.wait(func(int) {})
 	if err != nil {
@@ -93,17 +95,15 @@ func tryProcess(s *Slot, r *Result) error {
 	}
 	forgetTrial(s, exit.seq, r)
 	if exit.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED {
-		return faultOfStart(exit.Reason)
+		return errors.New(exit.Reason)
 	}
 	return nil
 }
 
-// faultOfStart leaves out a slot beyond the range of --task-user, which any job with many small tasks can ask for.
-func faultOfStart(reason string) error {
-	if strings.Contains(reason, sandbox.TooFewIDs) {
-		return nil
-	}
-	return errors.New(reason)
+// mayLackUsers reports whether the range of --task-user may be used up, which any job with many small tasks can bring about.
+// A slot holds one id, and the ranks of a job may hold another.
+func mayLackUsers(box *sandbox.Options, slots int64) bool {
+	return box != nil && box.User.PerSlot() && int64(box.User.Last-box.User.First) < 2*slots
 }
 
 // forgetTrial has the supervisor forget its exit. That covers the slot's earlier exits, so it waits for the report of r.

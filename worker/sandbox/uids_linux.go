@@ -67,7 +67,7 @@ func (u uidBlock) uidOfSlot(slot int) (uint32, error) {
 	if id := uint64(u.first) + uint64(slot); slot >= 0 && id < uint64(u.last) {
 		return uint32(id), nil
 	}
-	return 0, fmt.Errorf("sandbox: user ids %d-%d %s %d (the last one is kept free)", u.first, u.last, TooFewIDs, slot)
+	return 0, fmt.Errorf("sandbox: user ids %d-%d are too few for slot %d (the last one is kept free)", u.first, u.last, slot)
 }
 
 func (u uidBlock) release() {

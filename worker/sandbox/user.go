@@ -120,6 +120,3 @@ func fromAccount(a *user.User) (User, error) {
 	}
 	return u, nil
 }
-
-// TooFewIDs is in the error of a slot for which the range of users has no id. Errors come through the supervisor as text.
-const TooFewIDs = "are too few for slot"
