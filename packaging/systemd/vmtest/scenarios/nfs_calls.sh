@@ -102,9 +102,30 @@ scenario_nfs_edits_from_elsewhere() {
 	contains 'a map of a replaced file' "$out" 'line three'
 	after_edit 'for f in in/*; do echo edited >$f; done' "volley map 'in/*' --keep-done -- sh show.sh {}"
 	same 'edited files of a map' "$(grep -c 'old edited' <<<"$out")" 3
-	after_edit 'echo "echo new program" >show.sh' 'volley run --logs -- sh show.sh in/a'
-	contains 'an edited program' "$out" 'new program'
-	ok 'maps and programs are as another machine has left them'
+	echo old | put nina edits/data/unnamed.dat
+	printf '%s\n' 'inputs: [data]' 'run: find . -name "unn*" | xargs cat' | put nina edits/job.yaml
+	sleep 0.1 # the digest of a younger file is not remembered
+	after_edit 'echo again >data/unnamed.dat' 'volley run --logs job.yaml'
+	contains 'an edited input' "$out" again
+	ok 'maps and inputs are as another machine has left them'
+}
+
+# The watch for reads goes with the copy, through its renames. The worker's own look at the folders is no read.
+scenario_nfs_reads_of_a_kept_copy() {
+	local name sweep='volley sweep x=0..2 --logs --set concurrency=1 -- python3 show.py {x}'
+	for name in a b c unread; do echo 'v: old' | put nina "reads/conf/$name.yaml"; done
+	put nina reads/show.py <<-'PYTHON'
+		import ctypes, os, sys
+		name = ["conf/a.yaml", "conf/b.yaml", "conf/c.yaml", "conf/unread.yaml"][int(sys.argv[1])]
+		print(os.read(ctypes.CDLL(None).open(name.encode(), 0), 99))  # only the kernel sees this open
+	PYTHON
+	exits 0 nina "cd reads && $sweep"
+	exits 0 nina "cd reads && echo 'v: new' >conf/unread.yaml && $sweep"
+	contains 'the plan' "$out" 'done before'
+	lacks 'the plan' "$out" 'changed since'
+	exits 0 nina "cd reads && echo 'v: edited' >conf/c.yaml && $sweep"
+	contains 'the logs' "$out" edited
+	ok 'tasks run again for a file that only the last one has read, and not for one that none has'
 }
 
 scenario_nfs_doctor() {
