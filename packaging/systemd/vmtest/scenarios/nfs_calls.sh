@@ -104,7 +104,6 @@ scenario_nfs_edits_from_elsewhere() {
 	same 'edited files of a map' "$(grep -c 'old edited' <<<"$out")" 3
 	echo old | put nina edits/data/unnamed.dat
 	printf '%s\n' 'inputs: [data]' 'run: find . -name "unn*" | xargs cat' | put nina edits/job.yaml
-	sleep 0.1 # the digest of a younger file is not remembered
 	after_edit 'echo again >data/unnamed.dat' 'volley run --logs job.yaml'
 	contains 'an edited input' "$out" again
 	ok 'maps and inputs are as another machine has left them'
