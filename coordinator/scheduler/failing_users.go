@@ -46,8 +46,7 @@ func userPause(here state.HostOutcomes, submitted int64) int64 {
 // hasBetterHostForUser reports whether another host is worth waiting for. One that is busy and has not shown that it does
 // better counts only while a single host fails: if several do, the jobs are the likelier cause.
 func hasBetterHostForUser(s *state.State, j *state.Job, than string) bool {
-	needs := classNeeds{key: state.ClassKey{Shape: j.Shape}, place: &j.Place, taskEnd: taskEndIfStarted(s, j)}
-	needs.keepsOffDevices = j.Shape.GPU == 0 && s.KeepsOffDevices(j.Spec.GetQueue(), j.Shape, &j.Place)
+	needs := needsOfJob(s, j)
 	var hasUntried, failsElsewhere bool
 	visits := 0
 	for _, w := range s.Workers() {

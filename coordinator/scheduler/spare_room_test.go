@@ -3,6 +3,7 @@
 package scheduler
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -124,4 +125,26 @@ func TestLaterTasksNeverDelayAnArray(t *testing.T) {
 			}
 		}
 	})
+}
+
+// BenchmarkSpareRoom is the dearest question about a kept worker: its tasks can end in maxEndings ways.
+func BenchmarkSpareRoom(b *testing.B) {
+	for _, waiting := range []uint64{10, 100_000_000} {
+		b.Run(fmt.Sprint("waiting=", waiting), func(b *testing.B) {
+			c := newPreemptCluster(b)
+			c.node("a", 29)
+			for memory := range int64(9) {
+				c.submit("ann", "", 1, needing(3, 0, (memory+1)<<20))
+			}
+			array := c.st.Job(c.submit("ann", "", waiting, needing(3, 0, 0)))
+			c.run(time.Second)
+			small := state.ShapeOf(needing(1, 0, 0).GetResources())
+			b.ReportAllocs()
+			for b.Loop() {
+				if n := tasksBeside(c.st, array.Class(), c.st.WorkerByNode("a"), small); n != 2 {
+					b.Fatalf("%d spare CPUs, want 2", n)
+				}
+			}
+		})
+	}
 }
