@@ -103,7 +103,8 @@ vm-image:
 
 .PHONY: test-vm
 test-vm: vm-image .bench/test-vm/volley ## Run the short part of make systemd-vm: memory in a login, a logout, an NFS home, both units
-	packaging/systemd/vmtest/run .bench/test-vm memory_in_login memory_without_systemd logout_detached home_sweep store_on_nfs
+	packaging/systemd/vmtest/run .bench/test-vm memory_in_login memory_without_systemd oom_in_pane logout_detached logout_lingering \
+		home_sweep home_map store_on_nfs
 
 # The guest uses them if its Python has the same version.
 VM_PYTHON = .bench/systemd-vm/usr/local/lib/$(shell python3 -c 'import sys; print("python%d.%d" % sys.version_info[:2])')/dist-packages
