@@ -93,7 +93,7 @@ func TestMemoryOfOrphansCounts(t *testing.T) {
 	}
 }
 
-// TestSampleCountsWhatIsHeld: neither stacks of threads nor a mapped file count, and a page that a fork shares counts once.
+// TestSampleCountsWhatIsHeld: neither stacks of threads nor files that are mapped for reading count, and a page that a fork shares counts once.
 func TestSampleCountsWhatIsHeld(t *testing.T) {
 	t.Parallel()
 	const program = `
@@ -102,6 +102,10 @@ with open(sys.argv[1], 'w+b') as f:
     f.truncate(700 << 20)
     weights = mmap.mmap(f.fileno(), 0, flags=mmap.MAP_PRIVATE)
 weights[0]
+on_tmpfs = os.memfd_create('weights')
+os.write(on_tmpfs, b'x' * (60 << 20))
+read_only = mmap.mmap(on_tmpfs, 0, prot=mmap.PROT_READ)
+read_only.find(b'y', 0)
 private = b'x' * (40 << 20)
 shared = mmap.mmap(-1, 40 << 20)
 shared.write(private)

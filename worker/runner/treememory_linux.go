@@ -31,15 +31,40 @@ func treeMemory(pids []int, exactAbove int64) (used memorySample) {
 		return used
 	}
 	used.sum = 0
+	shared := make([]int64, len(resident))
 	for n, own := range resident {
 		// Linux before 5.3 lacks these lines, and a process that is not dumpable hides them.
 		if rollup := readProc(procPath(pids[n], "smaps_rollup"), buf[:]); bytes.Contains(rollup, []byte("\nPss_Anon:")) {
-			used.sum += (procNumber(rollup, "Pss_Anon") + procNumber(rollup, "Pss_Shmem") + procNumber(rollup, "SwapPss")) << 10
+			shared[n] = procNumber(rollup, "Pss_Shmem") << 10
+			used.sum += shared[n] + (procNumber(rollup, "Pss_Anon")+procNumber(rollup, "SwapPss"))<<10
 		} else if own > 0 && procNumber(readProc(procPath(pids[n], "status"), buf[:]), "RssAnon") > 0 { // it has not ended since
 			used.sum += own
 		}
 	}
+	// Linux also calls it shared memory when a process only reads a file on tmpfs, such as weights in /dev/shm.
+	for n, part := range shared {
+		if used.sum > exactAbove && part > 0 {
+			used.sum -= max(part-writableSharedBytes(pids[n]), 0)
+		}
+	}
 	return used
+}
+
+// writableSharedBytes is a process's part of the pages in its mappings that are both writable and shared.
+func writableSharedBytes(pid int) (sum int64) {
+	text, _ := os.ReadFile(procPath(pid, "smaps")) // empty if it has ended
+	counts := false
+	for line := range bytes.Lines(text) {
+		// A mapping begins with "ADDRESS-ADDRESS rw-s …", and has lines such as "Pss:   12 kB".
+		first, rest, _ := bytes.Cut(line, []byte(" "))
+		switch {
+		case !bytes.HasSuffix(first, []byte(":")):
+			counts = len(rest) >= 4 && rest[1] == 'w' && rest[3] == 's'
+		case counts && string(first) == "Pss:":
+			sum += parseKiB(rest) << 10
+		}
+	}
+	return sum
 }
 
 // appendChildren appends the children of a process that have memory of their own.
@@ -80,6 +105,11 @@ func procPath(pid int, name string) string { return "/proc/" + strconv.Itoa(pid)
 func procNumber(text []byte, key string) int64 {
 	_, rest, _ := bytes.Cut(text, []byte("\n"+key+":"))
 	line, _, _ := bytes.Cut(rest, []byte("\n"))
-	n, _ := strconv.ParseInt(string(bytes.TrimSuffix(bytes.TrimSpace(line), []byte(" kB"))), 10, 64)
+	return parseKiB(line)
+}
+
+// parseKiB reads "   1234 kB"; 0: it is no number.
+func parseKiB(text []byte) int64 {
+	n, _ := strconv.ParseInt(string(bytes.TrimSuffix(bytes.TrimSpace(text), []byte(" kB"))), 10, 64)
 	return max(n, 0)
 }
