@@ -29,7 +29,7 @@ var (
 // How long no job tries again after a failure that may pass, and after the indexes have answered that they have no build.
 const (
 	failureRemembered = time.Hour
-	lackRemembered    = 30 * 24 * time.Hour
+	lackRemembered    = 24 * time.Hour // no longer, since pip says the same of an index that has refused a password
 )
 
 var errNoSuchBuild = errors.New("the indexes have none")
@@ -122,20 +122,28 @@ func installBestTorchBuild(ctx context.Context, b *builder) error {
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		if unreachableRE.MatchString(err.Error()) {
+		if !isPlainLack(err) {
 			trouble = cmp.Or(trouble, err)
+		}
+		if unreachableRE.MatchString(err.Error()) {
 			break
 		}
-		if !unavailableRE.MatchString(err.Error()) {
-			trouble = cmp.Or(trouble, err)
-		}
 	}
-	if b.torch.tag != "" && install(append(options, strings.ReplaceAll(strings.Join(b.torch.versions, "\n"), "==", "==="))) == nil {
-		if got := installedTorch(b.path("env")); got == nil || got.fits(b.Driver) {
+	if b.torch.tag != "" {
+		err := install(append(options, strings.ReplaceAll(strings.Join(b.torch.versions, "\n"), "==", "===")))
+		switch got := installedTorch(b.path("env")); {
+		case err == nil && (got == nil || got.fits(b.Driver)):
 			return nil
+		case err != nil && !isPlainLack(err):
+			trouble = cmp.Or(trouble, err)
 		}
 	}
 	return fmt.Errorf("no build of %s for CUDA %s: %w", strings.Join(b.torch.versions, " and "), b.Driver.CUDA, cmp.Or(trouble, errNoSuchBuild))
+}
+
+// isPlainLack reports whether an installer has reached its indexes, and found no such version.
+func isPlainLack(err error) bool {
+	return unavailableRE.MatchString(err.Error()) && !unreachableRE.MatchString(err.Error())
 }
 
 // torchRequirements returns the lines that install one build, after the recipe's options.
