@@ -73,7 +73,7 @@ of a cluster: it may listen on any address, uses TLS, and requires client certif
 	durationFlag(f, &o.reconnect, "worker-reconnect", coordinator.DefaultReconnectGrace, "how long a worker has to reconnect after its connection ends")
 	durationFlag(f, &o.probe, "worker-probe", 0, "how long a worker that gossip suspects may take to answer a probe (default: a third of --worker-lease)")
 	durationFlag(f, &o.away, "worker-return", coordinator.DefaultReturnGrace, "how long workers have to reconnect after a coordinator restart or a leader change")
-	f.StringVar(&o.auditSpace, "audit-space", "", "`size` of the audit log above which its oldest files are deleted, as in 10GiB (default: all are kept)")
+	f.StringVar(&o.auditSpace, "audit-space", "", "`size` of the audit log above which its oldest files are deleted, once newer lines fill 3/4 of it, as in 10GiB (default: all are kept)")
 	o.keep.register(f)
 	o.gossip.register(f, "on the host of --listen")
 	c.AddCommand(newCoordinatorAdminTokenCommand(a))

@@ -99,8 +99,8 @@ type Log struct {
 	seq   uint64 // of the last line
 	last  string // its hash
 	dirty bool
-	// mayBeTooLarge is set when a file was begun, until trim has looked.
-	mayBeTooLarge bool
+	// slackBytes can be written before trim has to look at the files again.
+	slackBytes int64
 	// torn is set if the file may end in a partial line, which must be removed before the next write.
 	torn bool
 	// failed is why the last line, or the last sync, did not reach the disk.
@@ -157,7 +157,7 @@ func Open(dir string, o Options) (*Log, error) {
 		_ = l.lock.Release()
 		return nil, fmt.Errorf("open the audit log: %w", err)
 	}
-	l.mayBeTooLarge = true
+	l.slackBytes = -1
 	l.trim()
 	go l.syncLoop()
 	return l, nil
@@ -217,7 +217,6 @@ func (l *Log) createFile() error {
 		return err
 	}
 	l.file, l.size = f, 0
-	l.mayBeTooLarge = true
 	d, err := os.Open(l.dir)
 	if err != nil {
 		return err
@@ -379,6 +378,7 @@ func (l *Log) writeEntry(e *Entry) error {
 	}
 	l.seq, l.last = e.Seq, hashLine(line)
 	l.size += int64(len(line)) + 1
+	l.slackBytes -= int64(len(line)) + 1
 	l.dirty = true
 	if e.Sync {
 		return l.sync()
@@ -398,20 +398,13 @@ func (l *Log) rotate() error {
 	return errors.Join(err, old.Close())
 }
 
-// trim keeps Options.KeepBytes. After an error it is tried again with the next file, and the log goes on.
+// trim keeps Options.KeepBytes. After an error it is tried again a file later, and the log goes on.
 func (l *Log) trim() {
-	if l.opts.KeepBytes == 0 || !l.mayBeTooLarge || l.failed != nil {
+	if l.opts.KeepBytes == 0 || l.slackBytes >= 0 || l.failed != nil {
 		return
 	}
-	var err error
-	if l.size >= l.opts.MaxBytes { // as one from before the bound, which could not go otherwise
-		err = l.rotate()
-	}
-	l.mayBeTooLarge = false
-	if err == nil {
-		err = l.deleteOldFiles()
-	}
-	if err != nil {
+	if err := l.deleteOldFiles(); err != nil {
+		l.slackBytes = l.opts.MaxBytes
 		l.opts.Logger.Error("cannot delete old audit files", "error", err)
 	}
 }
@@ -419,16 +412,17 @@ func (l *Log) trim() {
 // deleteOldFiles records first what it deletes, so that the chain tells this from a loss. The oldest goes first, which
 // leaves a whole chain at each step.
 func (l *Log) deleteOldFiles() error {
-	old, lastLine, err := findSurplus(l.dir, l.opts.KeepBytes-l.opts.MaxBytes)
-	if err != nil || len(old) == 0 {
+	old, err := findSurplus(l.dir, l.opts.KeepBytes)
+	l.slackBytes = old.slackBytes
+	if err != nil || len(old.files) == 0 {
 		return err
 	}
-	detail := fmt.Sprintf("deleting lines %d to %d, to keep the log within %d bytes", old[0].first, lastLine, l.opts.KeepBytes)
-	if err := l.writeEntry(&Entry{Who: "coordinator", Method: trimMethod, Object: strconv.FormatUint(lastLine, 10), Code: "OK", Detail: detail, Sync: true}); err != nil {
+	detail := fmt.Sprintf("deleting lines %d to %d, to keep the log within %d bytes", old.files[0].first, old.lastLine, l.opts.KeepBytes)
+	if err := l.writeEntry(&Entry{Who: "coordinator", Method: trimMethod, Object: strconv.FormatUint(old.lastLine, 10), Code: "OK", Detail: detail, Sync: true}); err != nil {
 		l.failed = err
 		return err
 	}
-	for _, f := range old {
+	for _, f := range old.files {
 		if err := os.Remove(filepath.Join(l.dir, f.name)); err != nil {
 			return err
 		}

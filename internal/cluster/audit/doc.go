@@ -15,8 +15,9 @@
 // Options.MaxBytes is followed by another, whose first line has the hash of the last one before. Verify
 // accepts a chain whose oldest files are gone, and reports its first line.
 //
-// Files are deleted only with Options.KeepBytes: the oldest, when the log is opened and when a file is
-// begun, after a line "audit.trim" is on the disk. The bound may be exceeded by a few lines. Only a
+// Files are deleted only with Options.KeepBytes: the oldest, when all together exceed it and newer lines
+// fill three quarters of it, after a line "audit.trim" is on the disk. So the bound may be exceeded by a
+// few lines, and for a while by a large file from before the bound. Only a
 // regular file counts that has the exact name and begins with the line of that number. An anchor among
 // the deleted lines proves nothing any more, so Verify still fails, with ErrAnchorTrimmed.
 //

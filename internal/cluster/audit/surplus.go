@@ -14,34 +14,47 @@ const (
 	MinKeepBytes = 64 << 10
 	// leastFiles is into how many files a bounded log is cut, so that a deletion takes only a small part.
 	leastFiles = 8
+	// replacingQuarters is how many quarters of the bound newer lines must fill before a file goes. It matters only for a
+	// large file from before the bound, which would take the latest history with it.
+	replacingQuarters = 3
 	// trimMethod is that of the line which announces a deletion. Its object is the number of the last deleted line.
 	trimMethod = "audit.trim"
 )
 
-// findSurplus returns the oldest files that must go so that the others, besides the newest, have at most keepBytes, and
-// the number of their last line. It leaves out what only has the name of a file of the log.
-func findSurplus(dir string, keepBytes int64) (surplus []logFile, lastLine uint64, err error) {
+// surplus is what must go of a log.
+type surplus struct {
+	files    []logFile // the oldest first
+	lastLine uint64    // of these
+	// slackBytes can be appended before another file must go.
+	slackBytes int64
+}
+
+// findSurplus returns the oldest files that exceed keepBytes and that newer lines have replaced. It leaves out what only
+// has the name of a file of the log.
+func findSurplus(dir string, keepBytes int64) (s surplus, err error) {
 	files, err := listFiles(dir)
-	if err != nil || len(files) == 0 {
-		return nil, 0, err
+	if err != nil {
+		return surplus{}, err
 	}
-	var bytes int64
-	for n := len(files) - 2; n >= 0; n-- {
+	var newer int64
+	for n := len(files) - 1; n >= 0; n-- {
 		path := filepath.Join(dir, files[n].name)
 		info, err := os.Lstat(path)
 		if err != nil {
-			return nil, 0, fmt.Errorf("measure the audit log: %w", err)
+			return surplus{}, fmt.Errorf("measure the audit log: %w", err)
 		}
 		if !info.Mode().IsRegular() || !beginsWithLine(path, files[n].first) {
 			continue
 		}
-		bytes += info.Size()
-		if bytes > keepBytes {
-			surplus = append([]logFile{files[n]}, surplus...)
-			lastLine = max(lastLine, files[n+1].first-1)
+		if slack := max(keepBytes-info.Size(), keepBytes/4*replacingQuarters) - newer; slack >= 0 {
+			s.slackBytes = slack
+		} else {
+			s.files = append([]logFile{files[n]}, s.files...)
+			s.lastLine = max(s.lastLine, files[n+1].first-1)
 		}
+		newer += info.Size()
 	}
-	return surplus, lastLine, nil
+	return s, nil
 }
 
 // beginsWithLine reports whether the file's first line is an entry with that number.

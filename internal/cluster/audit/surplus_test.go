@@ -64,23 +64,39 @@ func TestBoundDeletesTheOldestFiles(t *testing.T) {
 
 func TestBoundAppliesToAnEarlierLog(t *testing.T) {
 	t.Parallel()
-	for name, fileBytes := range map[string]int64{"one large file": 0, "many files": 4096} {
+	for name, tt := range map[string]struct {
+		fileBytes, logBytes int64
+		isKeptAtFirst       bool
+	}{
+		"one file within the bound":   {0, MinKeepBytes - maxText, true},
+		"many files within the bound": {4096, MinKeepBytes - maxText, true},
+		"one large file":              {0, 2 * MinKeepBytes, true},
+		"many files":                  {4096, 2 * MinKeepBytes, false},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
-			l := open(t, dir, Options{MaxBytes: fileBytes})
-			add(t, l, linesBeyondBound)
-			if r := good(t, dir); r.First != 1 {
-				t.Errorf("without a bound the log begins with line %d", r.First)
+			l := open(t, dir, Options{MaxBytes: tt.fileBytes})
+			for bytesOfLog(t, dir) < tt.logBytes {
+				add(t, l, 1)
 			}
 			for range 2 {
 				if err := l.Close(); err != nil {
 					t.Fatal(err)
 				}
 				l = open(t, dir, Options{KeepBytes: MinKeepBytes})
-				if r := good(t, dir); bytesOfLog(t, dir) > MinKeepBytes || r.Head.Seq != linesBeyondBound+1 {
+				if r := good(t, dir); (r.First == 1) != tt.isKeptAtFirst {
 					t.Errorf("%d bytes, %+v", bytesOfLog(t, dir), r)
 				}
+			}
+			for range linesBeyondBound / 2 {
+				add(t, l, 1)
+				if got := bytesOfLog(t, dir); got < MinKeepBytes*3/4 {
+					t.Fatalf("only %d bytes are left", got)
+				}
+			}
+			if r := good(t, dir); bytesOfLog(t, dir) > MinKeepBytes+maxText {
+				t.Errorf("in the end: %d bytes, %+v", bytesOfLog(t, dir), r)
 			}
 		})
 	}
