@@ -16,7 +16,11 @@ func (c *preemptCluster) setDisk(node string, bytes int64, fillers ...*volleyv1.
 	c.st.Disks().SetRoom(w, &volleyv1.DiskRoom{Bytes: bytes, Inodes: math.MaxInt64, Fillers: fillers}, c.now)
 }
 
-// afterFilledDisk has an array of 10 tasks, of which 2 have filled node a with 100 bytes each. Then b joins.
+// twoTasks is what a worker says of job 1 when it has filled the disk, or half of its room.
+func twoTasks() *volleyv1.DiskFiller { return &volleyv1.DiskFiller{Job: 1, Bytes: 200, Tasks: 2} }
+
+// afterFilledDisk has an array of 10 tasks, of which 2 have filled node a with 100 bytes each. Then b joins, where the
+// job has taken half of the room.
 func afterFilledDisk(t *testing.T, queue string, roomOfB int64) *preemptCluster {
 	t.Helper()
 	c := newPreemptCluster(t)
@@ -26,7 +30,7 @@ func afterFilledDisk(t *testing.T, queue string, roomOfB int64) *preemptCluster 
 	c.endTasks(1, 2)
 	c.setDisk("a", 0, &volleyv1.DiskFiller{Job: 1, Bytes: 200, Tasks: 2})
 	c.node("b", 4)
-	c.setDisk("b", roomOfB)
+	c.setDisk("b", roomOfB, twoTasks())
 	return c
 }
 
@@ -36,8 +40,16 @@ func TestJobThatHasFilledADisk(t *testing.T) {
 		change func(c *preemptCluster)
 		slots  uint64
 	}{
-		"nothing changes":         {func(*preemptCluster) {}, 0},
-		"the rest fits elsewhere": {func(c *preemptCluster) { c.setDisk("b", 800) }, 4},
+		"nothing changes":                   {func(*preemptCluster) {}, 0},
+		"the rest fits elsewhere":           {func(c *preemptCluster) { c.setDisk("b", 800, twoTasks()) }, 4},
+		"it has left little on b":           {func(c *preemptCluster) { c.setDisk("b", 799) }, 3},
+		"the mean never bars a node":        {func(c *preemptCluster) { c.setDisk("b", 50) }, 1},
+		"a worker that tells no room joins": {func(c *preemptCluster) { c.node("c", 4) }, 1},
+		"it has filled a second disk": {func(c *preemptCluster) {
+			c.setDisk("b", 0, twoTasks())
+			c.node("c", 4)
+			c.setDisk("c", 199)
+		}, 0},
 		"it fits on two nodes, each with its part": {func(c *preemptCluster) {
 			c.node("c", 4)
 			c.setDisk("c", 199)
@@ -46,7 +58,7 @@ func TestJobThatHasFilledADisk(t *testing.T) {
 			c.node("c", 0)
 			c.setDisk("c", 1000)
 		}, 0},
-		"room is back":               {func(c *preemptCluster) { c.setDisk("a", 50) }, 6},
+		"room is back":               {func(c *preemptCluster) { c.setDisk("a", 800) }, 6},
 		"it is no longer the filler": {func(c *preemptCluster) { c.setDisk("a", 0) }, 4},
 		"inodes were short, and b has enough": {func(c *preemptCluster) {
 			c.setDisk("a", 0, &volleyv1.DiskFiller{Job: 1, Inodes: 5000, Tasks: 2})
@@ -57,7 +69,8 @@ func TestJobThatHasFilledADisk(t *testing.T) {
 		"the pause is over": {func(c *preemptCluster) { c.now += longestDiskPauseMS }, 4},
 		"a new leader is told the same": {func(c *preemptCluster) {
 			c.changeLeader()
-			c.setDisk("a", 0, &volleyv1.DiskFiller{Job: 1, Bytes: 200, Tasks: 2})
+			c.setDisk("b", 799, twoTasks())
+			c.setDisk("a", 0, twoTasks())
 		}, 0},
 		"a new leader does not begin the pause again": {func(c *preemptCluster) {
 			c.changeLeader()
@@ -68,7 +81,7 @@ func TestJobThatHasFilledADisk(t *testing.T) {
 			t.Parallel()
 			c := afterFilledDisk(t, "", 799)
 			c.expectSlots(0)
-			c.expectWhy(1, "the job has filled the disk of a, with 200 B from 2 tasks, and the rest would fill the other nodes too")
+			c.expectWhy(1, "the job has filled the disk of a, with 200 B from 2 tasks, and has taken half of the room on each other node")
 			tt.change(c)
 			c.expectSlots(tt.slots)
 		})
@@ -98,9 +111,6 @@ func TestPausedJobHoldsUpNobody(t *testing.T) {
 				t.Errorf("queue %q: job %d has not ended", queue, job+2)
 			}
 		}
-		if needs := FindDemand(c.st, LimitUsage{}, c.now).Needs; len(needs) > 0 {
-			t.Errorf("queue %q: machines are wanted for the paused job", queue)
-		}
 	}
 }
 
@@ -111,7 +121,7 @@ func TestPausedJobLosesItsUnstartedTasks(t *testing.T) {
 	c.node("b", 1)
 	c.submit("ann", "", 10, nil)
 	c.decide(true)
-	c.setDisk("b", 100)
+	c.setDisk("b", 100, twoTasks())
 	c.setDisk("a", 0, &volleyv1.DiskFiller{Job: 1, Bytes: 200, Tasks: 2})
 	c.decide(false)
 	c.obeyAll()
@@ -160,14 +170,14 @@ func TestJobThatFillsAllDisksAtOnce(t *testing.T) {
 		c.setDisk("b", room, &volleyv1.DiskFiller{Job: 1, Bytes: 100, Tasks: 1})
 		c.expectSlots(slots)
 		if slots == 1 {
-			c.expectWhy(1, "the job keeps to a, where it has left 100 B from 1 task")
+			c.expectWhy(1, "the job may fill only one disk, so it gets no more tasks for now on b")
 			c.submit("bob", "", 1, nil)
 			c.expectSlots(1, 1)
 		}
 	}
 }
 
-func TestConfinedJobPreemptsOnlyOnItsNode(t *testing.T) {
+func TestFillerPreemptsOnlyWhereItMayGoOn(t *testing.T) {
 	t.Parallel()
 	c := newPreemptCluster(t)
 	c.node("b", 1)
@@ -175,6 +185,36 @@ func TestConfinedJobPreemptsOnlyOnItsNode(t *testing.T) {
 	c.run(time.Second)
 	c.node("a", 1)
 	c.setDisk("a", 100, &volleyv1.DiskFiller{Job: 2, Bytes: 100, Tasks: 1})
+	c.setDisk("b", 100, &volleyv1.DiskFiller{Job: 2, Bytes: 100, Tasks: 1})
 	c.submit("ann", "urgent", 10, nil)
 	c.expectStops()
+}
+
+func TestFillerWaitsForNoBusyNodeWhileNoDiskIsFull(t *testing.T) {
+	t.Parallel()
+	named := &volleyv1.DiskFiller{Job: 2, Bytes: 80, Tasks: 1}
+	for _, onB := range [][]*volleyv1.DiskFiller{nil, {named}} {
+		c := newPreemptCluster(t)
+		c.node("a", 1)
+		c.submit("bob", "", 1, nil)
+		c.run(time.Second)
+		c.node("b", 1)
+		c.setDisk("a", 56, named)
+		c.setDisk("b", 56, onB...)
+		c.submit("ann", "", 10, nil)
+		c.expectSlots(1, 1)
+	}
+}
+
+func TestLaunchedWorkersNeitherPauseNorBarAJob(t *testing.T) {
+	t.Parallel()
+	for full, other := range map[string]string{"own": "rented", "rented": "own"} {
+		c := newPreemptCluster(t)
+		c.launched("rented", 1)
+		c.node("own", 1)
+		c.submit("ann", "", 10, nil)
+		c.setDisk(full, 0, twoTasks())
+		c.setDisk(other, 50, twoTasks())
+		c.expectSlots(1)
+	}
 }

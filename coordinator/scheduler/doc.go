@@ -79,11 +79,11 @@
 // failing_users.go). Failures never keep other users away, and multi-node jobs avoid no host in this way.
 // A launched worker whose disk is full loses its unstarted tasks if another host may take them.
 //
-// A job that has filled a node's disk goes on elsewhere only if all its remaining tasks would fit on the other disks, by
-// the mean of those on the full one (judgeDiskFillers in disk_fillers.go). Otherwise it is paused: it starts no task, keeps
-// no room and asks for no machine, until the node has space or is drained, or for 12 hours. Running tasks go on.
-// A job that runs on all nodes would fill them at once. So if its ended tasks have taken half of a permanent node's room and
-// the rest will not fit, it is confined to that node.
+// A job may fill the disk of one permanent node (disk_fillers.go). On any other it starts no more tasks once it has taken
+// half of the room there, unless all its remaining tasks are expected to fit. Until then the mean of its tasks limits how
+// many it holds there, to no less than one. Only a runaway, which has filled two disks or has only failed on the full one,
+// loses that one. A job that no node takes is paused and keeps no room, until the full node has space or is drained, or
+// for 12 hours. Running tasks go on. Launched workers are outside this rule.
 //
 // # Order
 //

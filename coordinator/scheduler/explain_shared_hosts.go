@@ -64,7 +64,7 @@ func explainSharedHosts(s *state.State, j *state.Job, what string, now int64, r 
 		r.Reason += "; a full disk keeps tasks from starting on " + strings.Join(full[:min(len(full), maxNamedObstacles)], ", ") + " (see `volley nodes`, and `volley du` for the jobs that hold the space)"
 	}
 	if len(tooSmall) > 0 {
-		r.Reason += "; more of its tasks would fill the disk of " + strings.Join(tooSmall[:min(len(tooSmall), maxNamedObstacles)], ", ") + " too"
+		r.Reason += "; the job may fill only one disk, so it gets no more tasks for now on " + strings.Join(tooSmall[:min(len(tooSmall), maxNamedObstacles)], ", ")
 	}
 	if len(avoided) > 0 {
 		r.Reason += "; the job avoids " + strings.Join(avoided, ", ") + ", where " + whose + " have failed"

@@ -25,10 +25,12 @@ type FilledDisk struct {
 	Worker *Worker
 	// Since is in Unix milliseconds.
 	Since int64
-	// IsPaused: the job starts no task anywhere.
+	// IsRunaway: the job has filled a second disk, or its tasks have only failed on this one.
+	IsRunaway bool
+	// RestFits: the job's remaining tasks are expected to fill no further disk.
+	RestFits bool
+	// IsPaused: no node with space takes its tasks.
 	IsPaused bool
-	// IsConfined: it starts tasks only on this worker.
-	IsConfined bool
 }
 
 // SetRoom notes, until the next Hello, what a worker has reported. now is in Unix milliseconds.
@@ -42,10 +44,10 @@ func (d *DiskHints) SetRoom(w *Worker, room *volleyv1.DiskRoom, now int64) {
 		d.withFillers = map[uint32]*Worker{}
 	}
 	d.withFillers[w.Num] = w
-	d.hasNews = d.hasNews || w.hasFullDisk
+	d.hasNews = true
 }
 
-// TakeNews reports whether a full worker has named fillers since the last call.
+// TakeNews reports whether a worker has named fillers since the last call.
 func (d *DiskHints) TakeNews() bool {
 	had := d.hasNews
 	d.hasNews = false

@@ -12,8 +12,8 @@ import (
 	"github.com/volley-batch/volley/internal/testing/waittest"
 )
 
-// TestJobFillsOnlyOneNode: an array whose tasks succeed and leave their files pauses at the first full node. Another
-// job runs meanwhile, and the array goes on when there is room.
+// TestJobFillsOnlyOneNode: an array whose tasks succeed and leave their files fills one node and half of the next.
+// Another job runs meanwhile, and the array goes on when there is room.
 func TestJobFillsOnlyOneNode(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)

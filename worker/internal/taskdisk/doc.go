@@ -15,5 +15,6 @@
 // A folder that ranks share counts for each of them. Nothing is deleted without a cluster, or for a map that has `outputs`
 // or a warm program.
 //
-// A [Guard] is safe for concurrent use. Only Run, Look, DebtOf and the End of a process that has failed block on the disk.
+// A [Guard] is safe for concurrent use. Only Run, Look and DebtOf block on the disk, and End after a failure or when half
+// of the room may have gone.
 package taskdisk

@@ -127,10 +127,13 @@ func (g *Guard) Begin(p *Process) {
 
 // End is called when a process has ended, before its files are removed. For one that has not failed it returns Nobody.
 func (g *Guard) End(p *Process, hasFailed bool) (blame Blame) {
-	if hasFailed {
+	if hasFailed || g.Jobs.mayHaveHalved(p.Job, time.Now()) { // the coordinator must know before it grants the next task
 		g.looking.Lock()
 		defer g.looking.Unlock()
+		p.hasEnded = true
 		g.checkShortage()
+	}
+	if hasFailed {
 		blame = p.blame
 	}
 	g.mu.Lock()

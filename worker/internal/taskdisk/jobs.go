@@ -69,6 +69,7 @@ type Jobs struct {
 	// recent becomes older when it is full.
 	recent, older map[uint64]*jobUse
 	free          diskspace.Free
+	freeAt        time.Time
 	room          *volleyv1.DiskRoom // replaced, never written to; nil before the first look
 	fullSince     time.Time          // zero: it is not full
 }
@@ -93,6 +94,19 @@ func (js *Jobs) useOf(job uint64) *jobUse {
 	}
 	use.mostFree = diskspace.Free{Bytes: max(use.mostFree.Bytes, js.free.Bytes), Inodes: max(use.mostFree.Inodes, js.free.Inodes)}
 	return use
+}
+
+// mayHaveHalved reports whether a fast writer could have taken half of the room by now, for a job that is no filler yet.
+func (js *Jobs) mayHaveHalved(job uint64, now time.Time) bool {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	if js.room == nil || slices.ContainsFunc(js.room.GetFillers(), func(f *volleyv1.DiskFiller) bool { return f.GetJob() == job }) {
+		return false
+	}
+	ms := now.Sub(js.freeAt).Milliseconds()
+	room := js.roomAt(js.free)
+	before := js.roomAt(js.useOf(job).mostFree)
+	return room.GetBytes()-ms*bytesPerMillisecond < before.GetBytes()/2 || room.GetInodes()-ms*inodesPerMillisecond < before.GetInodes()/2
 }
 
 // TakeNews returns what a session has to be told, or nil. seen is the session's, and begins as nil. News is urgent if
@@ -134,6 +148,7 @@ func (js *Jobs) noteFree(free diskspace.Free, isShort bool, running []*Process) 
 	js.mu.Lock()
 	defer js.mu.Unlock()
 	js.free = free
+	js.freeAt = time.Now()
 	next := js.roomAt(free)
 	hasHalved := func(job uint64) bool {
 		before := js.roomAt(js.useOf(job).mostFree)
@@ -184,12 +199,14 @@ func differsNotably(a, b int64) bool { return max(a, b)-min(a, b) > max(a, b)/32
 // may be temporary.
 func (js *Jobs) findFillers(free diskspace.Free, isShort bool, running []*Process) {
 	began := time.Now()
-	if !js.isCountDue(free, isShort, began) {
+	hasLeftMuch := func(p *Process) bool {
+		return p.hasEnded && (differsNotably(p.mostFree.Bytes, free.Bytes) || differsNotably(p.mostFree.Inodes, free.Inodes))
+	}
+	isQuickAndUrgent := js.last.took < longestPause && slices.ContainsFunc(running, hasLeftMuch)
+	if !isQuickAndUrgent && !js.isCountDue(free, isShort, began) {
 		return
 	}
-	if isShort {
-		running = nil
-	}
+	running = slices.DeleteFunc(slices.Clone(running), func(p *Process) bool { return isShort || p.hasEnded })
 	used := js.countFiles(running, began.Add(longestCount))
 	js.last = count{at: began, took: time.Since(began), free: free, wasShort: isShort}
 	js.setFillers(free, used, running)

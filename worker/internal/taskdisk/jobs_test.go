@@ -121,6 +121,22 @@ func TestOnlyTheLatestJobsAreRemembered(t *testing.T) {
 	}
 }
 
+func TestJobIsNamedBeforeItsTaskIsReported(t *testing.T) {
+	t.Parallel()
+	d := newFakeDisk(t, 6*mib)
+	d.leaveFile(7, 10)
+	p := d.startProcess(7, 0)
+	d.Jobs.NoteTasks(7, 1)
+	p.Dir = filepath.Join(d.cfg.Dir, "7", "running")
+	d.must(os.Mkdir(p.Dir, 0o700))
+	d.writeFile(p.Dir, "result", 3*mib)
+	d.Look()
+	d.End(p, false)
+	if news, _ := d.Jobs.TakeNews(new(*volleyv1.DiskRoom)); len(news.GetFillers()) != 1 {
+		t.Errorf("got %v", news)
+	}
+}
+
 func TestJobThatHasTakenHalfOfTheRoom(t *testing.T) {
 	t.Parallel()
 	for _, hasEnded := range []bool{true, false} {

@@ -36,6 +36,7 @@ type Process struct {
 	recountBelow int64
 	blame        Blame
 	shortAt      time.Time // when the disk was last seen short of space
+	hasEnded     bool      // so its files are no longer temporary
 }
 
 func (p *Process) countNamedFiles() usage {
