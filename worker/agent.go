@@ -195,6 +195,9 @@ func (a *Agent) wireParts() {
 		total: total, free: total, jobs: make(map[uint64]*job),
 	}
 	sched.faults = nodeFaults{sched: sched, isUnchecked: cfg.HealthCheck != "", ofSlots: map[int]string{}}
+	if cfg.HealthCheck != "" {
+		sched.faults.checker = healthcheck.New(cfg.HealthCheck)
+	}
 	sched.starts.Wake = a.reports.wake
 	sched.multiNode = &multiNodeJobs{mu: mu, log: log, core: a.core, link: link, mayStart: sched.mayStartRanks, onEnd: sched.forgetMultiNode}
 	a.permits = newPermits(mu, log, a.core, link, sched)
@@ -341,7 +344,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		wg.Go(func() { a.connector.storeCheck.Run(inner, a.cfg.Store, storeCheckInterval) })
 	}
 	if a.cfg.HealthCheck != "" {
-		wg.Go(func() { healthcheck.Run(inner, a.cfg.HealthCheck, a.sched.faults.noteCheck) })
+		wg.Go(func() { a.sched.faults.checker.Run(inner, a.sched.faults.noteCheck) })
 	}
 	if a.cfg.HTTP != "" {
 		wg.Go(func() { a.metrics.serve(inner) })

@@ -10,6 +10,7 @@ import (
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/executor"
+	"github.com/volley-batch/volley/worker/internal/healthcheck"
 )
 
 // trialInterval is how often a slot that cannot start tasks tries again, and for how long a trial that has passed
@@ -20,6 +21,8 @@ const trialInterval = 2 * time.Second
 // and lets running tasks go on. Its fields are guarded by the state lock.
 type nodeFaults struct {
 	sched *scheduler
+	// checker runs Config.HealthCheck; nil: there is none. It does not change, and needs no lock.
+	checker *healthcheck.Checker
 	// ofCheck is the verdict of Config.HealthCheck. Until the first, isUnchecked keeps tasks from starting.
 	ofCheck     string
 	isUnchecked bool
@@ -97,6 +100,11 @@ func (b *blameFinder) examine(s *slot, runner *executor.Slot, r *Result) {
 	if !hasFailed || r.Lost || s.task.IsStopped() {
 		return
 	}
+	if fault := recheckHealth(s); fault != "" {
+		r.BlameNode(fault)
+		forgetFailedPreparation(s)
+		return
+	}
 	lostHome := recheckHome(s)
 	switch {
 	case !isNotStarted:
@@ -130,6 +138,14 @@ func (b *blameFinder) awaitRepair(s *slot, runner *executor.Slot) bool {
 		}
 	}
 	return true
+}
+
+// recheckHealth returns the verdict of a new health check, or "". In the pause between two, a broken node would fail hundreds of tasks.
+func recheckHealth(s *slot) string {
+	if s.sched.faults.checker == nil {
+		return ""
+	}
+	return s.sched.faults.checker.Recheck(s.task.Stopped())
 }
 
 // recheckHome returns what is wrong with the home of the task's account, if the node has lost it, or "".

@@ -89,3 +89,13 @@ func TestNoTaskStartsBeforeTheFirstHealthCheck(t *testing.T) {
 	}
 	x.s.collect(x.led, true, "the tasks", func() bool { return size(x.led.returned, lease) == 2 })
 }
+
+func TestFailedTaskRunsTheHealthCheck(t *testing.T) {
+	t.Parallel()
+	x := &site{t: t, c: newCoordinator(t), dir: t.TempDir(), led: newLedger(t)}
+	broken := filepath.Join(t.TempDir(), "broken")
+	x.r = x.c.start(Config{DataDir: x.dir, Capacity: cpus(1), HealthCheck: "test ! -e " + broken})
+	x.s = x.c.welcomed()
+	lease := x.grant(&volleyv1.JobSpec{Run: "touch " + broken + "; false"}, 1, 3)
+	x.s.collect(x.led, true, "the two other tasks", func() bool { return size(x.led.returned, lease) == 2 })
+}

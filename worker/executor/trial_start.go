@@ -116,7 +116,7 @@ func forgetTrial(s *Slot, seq uint64, r *Result) {
 	}
 }
 
-// BlameNode turns a failure to start into a kill by the worker, which uses up no attempt.
+// BlameNode turns a failure into a kill by the worker, which uses up no attempt.
 func (r *Result) BlameNode(fault string) {
 	r.Outcome = volleyv1.Outcome_OUTCOME_KILLED
 	r.ExitCode = core.NoExitCode

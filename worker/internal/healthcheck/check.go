@@ -8,10 +8,9 @@ import (
 	"fmt"
 	"os/exec"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
-
-	"github.com/volley-batch/volley/internal/text"
 )
 
 const (
@@ -21,60 +20,125 @@ const (
 	TimeLimit = 30 * time.Second
 	// maxOutputBytes is how much of its output is the reason.
 	maxOutputBytes = 300
+	// killTime is how long the output of a killed command is awaited.
+	killTime = time.Second
 )
 
-// Run runs the command until ctx ends, and calls report with each verdict: what is wrong, or "".
-func Run(ctx context.Context, command string, report func(fault string)) {
-	repeat(ctx, func(ctx context.Context) string { return runOnce(ctx, command) }, report)
+var timedOut = fmt.Sprintf("its health check has not ended within %s", TimeLimit)
+
+// Checker runs one command. It is safe for concurrent use.
+type Checker struct {
+	check func(context.Context) string
+	// wake ends the pause.
+	wake chan struct{}
+
+	mu sync.Mutex
+	// fault is the last verdict.
+	fault string
+	// waiting get the verdict of a run that has not begun yet, or any earlier fault.
+	waiting []chan string
 }
 
-func repeat(ctx context.Context, check func(context.Context) string, report func(fault string)) {
+// New returns a Checker for a line of shell. It runs nothing before Run.
+func New(command string) *Checker {
+	return &Checker{check: func(ctx context.Context) string { return runOnce(ctx, command) }, wake: make(chan struct{}, 1)}
+}
+
+// Run runs the command until ctx ends, and calls report with each verdict: what is wrong, or "".
+func (c *Checker) Run(ctx context.Context, report func(fault string)) {
 	for ctx.Err() == nil {
+		asking := c.takeWaiting()
 		limited, cancel := context.WithTimeout(ctx, TimeLimit)
 		verdict := make(chan string, 1)
-		go func() { verdict <- check(limited) }()
-		awaitVerdict(ctx, limited, verdict, report)
+		go func() { verdict <- c.check(limited) }()
+		awaitVerdict(ctx, limited, verdict, func(fault string) {
+			report(fault)
+			c.answer(asking, fault)
+		})
 		cancel()
 		select {
 		case <-time.After(Pause):
+		case <-c.wake:
 		case <-ctx.Done():
 		}
 	}
 }
 
-// awaitVerdict reports the verdict, or the end of limited. It returns when the check or ctx has ended.
-func awaitVerdict(ctx, limited context.Context, verdict <-chan string, report func(fault string)) {
-	hasEnded := false
-	var fault string
-	select {
-	case fault = <-verdict:
-		hasEnded = true
-	case <-limited.Done():
-	}
-	if ctx.Err() != nil {
-		return
-	}
-	if limited.Err() != nil {
-		fault = fmt.Sprintf("its health check has not ended within %s", TimeLimit)
-	}
-	report(fault)
-	if !hasEnded {
+// Recheck returns what is wrong now, or "". Unless a fault is known, it blocks for a new run, which callers share, or until stop is closed.
+func (c *Checker) Recheck(stop <-chan struct{}) string {
+	verdict := make(chan string, 1)
+	c.mu.Lock()
+	if c.fault != "" {
+		verdict <- c.fault
+	} else {
+		c.waiting = append(c.waiting, verdict)
 		select {
-		case <-verdict:
-		case <-ctx.Done():
+		case c.wake <- struct{}{}:
+		default:
 		}
+	}
+	c.mu.Unlock()
+	select {
+	case fault := <-verdict:
+		return fault
+	case <-stop:
+		return ""
+	}
+}
+
+func (c *Checker) takeWaiting() []chan string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	select {
+	case <-c.wake:
+	default:
+	}
+	taken := c.waiting
+	c.waiting = nil
+	return taken
+}
+
+func (c *Checker) answer(asking []chan string, fault string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.fault = fault
+	if fault != "" { // the next run may never begin
+		asking = append(asking, c.waiting...)
+		c.waiting = nil
+	}
+	for _, verdict := range asking {
+		verdict <- fault
+	}
+}
+
+// awaitVerdict reports the verdict, or that the check outlasts its kill at the end of limited. It returns when the check or ctx has ended.
+func awaitVerdict(ctx, limited context.Context, verdict <-chan string, report func(fault string)) {
+	deadline, _ := limited.Deadline()
+	select {
+	case fault := <-verdict:
+		if ctx.Err() == nil {
+			report(fault)
+		}
+		return
+	case <-time.After(time.Until(deadline) + 2*killTime):
+		report(timedOut)
+	case <-ctx.Done():
+	}
+	select {
+	case <-verdict:
+	case <-ctx.Done():
 	}
 }
 
 // runOnce returns what is wrong, or "".
 func runOnce(ctx context.Context, command string) string {
-	var output head
+	var output tail
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", command)
 	cmd.Stdout = &output
 	cmd.Stderr = &output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	cmd.WaitDelay = time.Second // for children that keep the pipe open
+	cmd.WaitDelay = killTime // for children that keep the pipe open
 	if err := cmd.Start(); err != nil {
 		return "its health check cannot start: " + err.Error()
 	}
@@ -83,15 +147,22 @@ func runOnce(ctx context.Context, command string) string {
 	if cmd.ProcessState != nil && cmd.ProcessState.Success() {
 		return ""
 	}
-	words := strings.Join(strings.Fields(string(output.kept)), " ")
-	return "its health check fails: " + cmp.Or(text.Clip(words, maxOutputBytes), fmt.Sprint(err))
+	words := strings.ToValidUTF8(strings.Join(strings.Fields(string(output.kept)), " "), "\uFFFD")
+	if len(words) > maxOutputBytes { // a long check names its error last
+		words = "…" + strings.ToValidUTF8(words[len(words)-maxOutputBytes+len("…"):], "")
+	}
+	if ctx.Err() != nil {
+		return strings.TrimSuffix(timedOut+": "+words, ": ")
+	}
+	return "its health check fails: " + cmp.Or(words, fmt.Sprint(err))
 }
 
-// head keeps the beginning of what is written to it.
-type head struct{ kept []byte }
+// tail keeps the end of what is written to it.
+type tail struct{ kept []byte }
 
-func (h *head) Write(p []byte) (int, error) {
+func (t *tail) Write(p []byte) (int, error) {
 	const most = 16 * maxOutputBytes // much of it may be blank
-	h.kept = append(h.kept, p[:min(len(p), most-len(h.kept))]...)
+	t.kept = append(t.kept, p...)
+	t.kept = t.kept[max(len(t.kept)-most, 0):]
 	return len(p), nil
 }

@@ -18,7 +18,7 @@ func TestVerdicts(t *testing.T) {
 		"exit 3":                       "its health check fails: exit status 3",
 		"kill -9 $$":                   "its health check fails: signal: killed",
 		`printf '\377'; false`:         "its health check fails: \uFFFD",
-		"printf %0100000d 0; false":    "its health check fails: " + strings.Repeat("0", maxOutputBytes-len("…")) + "…",
+		"printf %0100000d 7; false":    "its health check fails: …" + strings.Repeat("0", maxOutputBytes-len("…7")) + "7",
 		"sleep 1000 >/dev/null 2>&1 &": "",
 	} {
 		if got := runOnce(t.Context(), command); got != want {
@@ -35,9 +35,14 @@ func TestCheckThatCannotBeKilledRunsAlone(t *testing.T) {
 			<-diskAnswers
 			return ""
 		}
-		go repeat(t.Context(), check, func(fault string) { faults <- fault })
+		c := New("")
+		c.check = check
+		go c.Run(t.Context(), func(fault string) { faults <- fault })
 		if got := <-faults; got != "its health check has not ended within 30s" {
 			t.Errorf("got %q", got)
+		}
+		if got := c.Recheck(nil); got != timedOut {
+			t.Errorf("after a failed task: %q", got)
 		}
 		select {
 		case got := <-faults:
@@ -47,6 +52,29 @@ func TestCheckThatCannotBeKilledRunsAlone(t *testing.T) {
 		close(diskAnswers)
 		if got := <-faults; got != "" {
 			t.Errorf("afterwards: %q", got)
+		}
+	})
+}
+
+func TestRecheckWaitsForANewRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		verdicts := make(chan string)
+		c := New("")
+		c.check = func(context.Context) string { return <-verdicts }
+		go c.Run(t.Context(), func(string) {})
+		synctest.Wait()
+		answers := make(chan string)
+		for range 2 {
+			go func() { answers <- c.Recheck(nil) }()
+		}
+		synctest.Wait()
+		began := time.Now()
+		verdicts <- "" // of the run that had begun before the tasks failed
+		verdicts <- "no /data"
+		for range 2 {
+			if got := <-answers; got != "no /data" || time.Since(began) > 0 {
+				t.Errorf("got %q after %s", got, time.Since(began))
+			}
 		}
 	})
 }
