@@ -6,6 +6,7 @@ import (
 	"context"
 
 	"github.com/volley-batch/volley/cmd/internal/folder"
+	"github.com/volley-batch/volley/internal/sys/systemd"
 )
 
 // backgroundMain is the process that continues a folder's jobs after their command has exited.
@@ -19,6 +20,7 @@ func backgroundMain(args []string) int {
 	a.dir = dir
 	ctx, stop := a.signals.interruptible(context.Background())
 	defer stop()
+	systemd.OutlastLogout(ctx)
 	options.Devices, err = findDevices(options.FakeGPUs, true)
 	if err == nil {
 		err = folder.RunInBackground(ctx, opener(a), options)

@@ -42,7 +42,7 @@ func findCgroups(id string, companions []int, log *slog.Logger) (cgroups, error)
 	mounts := parseCgroupMounts(mountinfo, self)
 	// Alone in such a scope it could make cgroups there, but the first task at its limit would end all.
 	if systemd.IsInFragileScope() && hasOnlyOurs(mounts.v2, companions) {
-		if scope, err := leaveLogin(); err == nil {
+		if scope, err := systemd.LeaveLogin(context.Background()); err == nil {
 			mounts.v2 = scope
 		}
 	}
@@ -54,21 +54,12 @@ func hasOnlyOurs(cgroupDir string, companions []int) bool {
 	return !slices.ContainsFunc(listProcs(kernelFiles{}, cgroupDir), isOthers)
 }
 
-// loginTimeout bounds the talk with the user's systemd, for which a task waits.
-const loginTimeout = 5 * time.Second
-
-func leaveLogin() (scopeDir string, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), loginTimeout)
-	defer cancel()
-	return systemd.LeaveLogin(ctx)
-}
-
 // findLoginCgroups moves this process to a scope of its user's systemd, and makes cgroups there.
 func findLoginCgroups(id string) (cgroups, error) {
 	if !haveClone3() {
 		return nil, errNoClone3
 	}
-	scope, err := leaveLogin()
+	scope, err := systemd.LeaveLogin(context.Background())
 	if err != nil {
 		return nil, err
 	}

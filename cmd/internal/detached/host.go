@@ -22,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/internal/sys/clock"
 	"github.com/volley-batch/volley/internal/sys/dirlock"
 	"github.com/volley-batch/volley/internal/sys/mirror"
+	"github.com/volley-batch/volley/internal/sys/systemd"
 )
 
 // Files of a state directory on a host.
@@ -53,6 +54,9 @@ func (h Host) Main(ctx context.Context, operation string, conn io.ReadWriter) er
 	}[operation]
 	if perform == nil {
 		return fmt.Errorf("unknown operation %q: `volley submit --on` starts this command", operation)
+	}
+	if operation == opServe || operation == opLauncher {
+		systemd.OutlastLogout(ctx)
 	}
 	fmt.Fprint(conn, greeting)
 	var r request

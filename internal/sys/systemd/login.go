@@ -3,10 +3,12 @@
 package systemd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"os/user"
 	"path"
 	"path/filepath"
 	"slices"
@@ -22,6 +24,8 @@ const (
 	loginScopePrefix = "volley-login-"
 	// loginLeaf is the cgroup, in such a scope, of the processes that have no other.
 	loginLeaf = "main"
+	// loginTimeout bounds the talk with the user's manager, for which a task may wait.
+	loginTimeout = 5 * time.Second
 )
 
 // placeKind says what a cgroup is to a user who has logged in.
@@ -113,12 +117,37 @@ func IsInFragileScope() bool {
 // IsInLoginScope reports whether LeaveLogin has moved this process, or the one that has started it.
 func IsInLoginScope() bool { return findPlace("/").kind() == inLoginScope }
 
+// OutlastLogout is for a process that is to go on after its user has left. With KillUserProcesses=, logind ends all that is in a
+// session, but spares the manager of a user who lingers. So it moves there if the user does, and otherwise stays.
+func OutlastLogout(ctx context.Context) {
+	if findPlace("/").kind() != inSession {
+		return
+	}
+	// logind's own record of `loginctl enable-linger` (logind-user.c).
+	if _, err := os.Stat(filepath.Join("/var/lib/systemd/linger", lookUpUserName())); err != nil {
+		return
+	}
+	_, _ = LeaveLogin(ctx) // in the session it runs as well, until the logout
+}
+
+// lookUpUserName also knows users of LDAP, for whom logind has set the variable.
+func lookUpUserName() string {
+	if u, err := user.Current(); err == nil {
+		return u.Username
+	}
+	return cmp.Or(os.Getenv("LOGNAME"), "-")
+}
+
 // LeaveLogin moves this process from its user's login or terminal into a delegated scope of that user's manager. It returns the
 // scope's directory, which has no processes of its own, so that cgroups can be made in it. What this process starts later
 // shares that scope, and so do its present descendants if it was in a terminal. The scope ends with its last process.
 //
 // It leaves no service, and no cgroup with a limit. A logout ends nothing that it would not have ended before: see unitHolder.
-func LeaveLogin(ctx context.Context) (dir string, err error) { return leaveLogin(ctx, findPlace("/")) }
+func LeaveLogin(ctx context.Context) (dir string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
+	defer cancel()
+	return leaveLogin(ctx, findPlace("/"))
+}
 
 func leaveLogin(ctx context.Context, from place) (dir string, err error) {
 	if from.kind() == inLoginScope {

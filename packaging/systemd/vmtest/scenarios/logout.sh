@@ -73,3 +73,26 @@ scenario_logout_lingering() {
 	loginctl enable-linger ann
 	survives_logout login 'volley run -d long.yaml'
 }
+
+# Some hosts end all processes of a session. Lingering is the manual's remedy, also for jobs that need no cgroup.
+survives_kill_at_logout() {
+	echo KillUserProcesses=yes >>"$logind_conf"
+	systemctl try-restart systemd-logind
+	loginctl enable-linger ann
+	echo 'run: sh task.sh' | put ann project/plain.yaml
+	exits 0 ann "cd project; $1; timeout 90 sh -c 'until [ -s /srv/starts ]; do sleep 0.2; done'"
+	await 'end of the sessions' has_no_session
+	kill -0 "$(cat starts)" || fail "$1: the logout has ended the task"
+	flock -u "$gate"
+	exits 0 ann 'cd project && volley wait 1'
+	same starts "$(wc -l <starts)" 1
+	ok "$1: the job of a lingering user survives KillUserProcesses"
+}
+has_no_session() { ! compgen -G '/sys/fs/cgroup/user.slice/user-1000.slice/session-*.scope' >/dev/null; }
+
+scenario_logout_killing() { survives_kill_at_logout 'volley run -d plain.yaml'; }
+
+scenario_logout_killing_host() {
+	allow_ssh ann
+	survives_kill_at_logout "volley submit plain.yaml --on 'ssh:gpu1 --worker-arg=--notices=none'"
+}
