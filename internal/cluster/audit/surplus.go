@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 )
 
 const (
@@ -37,19 +38,19 @@ func findSurplus(dir string, keepBytes int64) (s surplus, err error) {
 		return surplus{}, err
 	}
 	var newer int64
-	for n := len(files) - 1; n >= 0; n-- {
-		path := filepath.Join(dir, files[n].name)
+	for n, f := range slices.Backward(files) {
+		path := filepath.Join(dir, f.name)
 		info, err := os.Lstat(path)
 		if err != nil {
 			return surplus{}, fmt.Errorf("measure the audit log: %w", err)
 		}
-		if !info.Mode().IsRegular() || !beginsWithLine(path, files[n].first) {
+		if !info.Mode().IsRegular() || !beginsWithLine(path, f.first) {
 			continue
 		}
 		if slack := max(keepBytes-info.Size(), keepBytes/4*replacingQuarters) - newer; slack >= 0 {
 			s.slackBytes = slack
 		} else {
-			s.files = append([]logFile{files[n]}, s.files...)
+			s.files = append([]logFile{f}, s.files...)
 			s.lastLine = max(s.lastLine, files[n+1].first-1)
 		}
 		newer += info.Size()
