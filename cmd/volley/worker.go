@@ -121,7 +121,7 @@ It exits when it is drained and at SIGHUP. --gossip and --http are off by defaul
 	f.StringVar(&o.notices.File, "notice-file", "", "`path` of a file that announces the machine's termination: it holds the time left, as in 90s, or is empty for two minutes")
 	f.StringVar(&o.notices.Command, "notice-exec", "", "shell `command` that announces the machine's termination by printing the time left, as in 90s, or by exiting")
 	f.DurationVar(&o.notices.GCPPreemptionNotice, "gcp-preemption-notice", 0, "preemption notice `duration` that this Spot VM of Google Cloud was created with, as in 120s (default: none, which leaves 30s)")
-	f.StringVar(&o.healthCheck, "health-check", "", "shell `command` that runs before the first task and every 10s; while it fails or takes more than 30s, the node takes no new work, and all users see its output as the reason")
+	f.StringVar(&o.healthCheck, "health-check", "", "shell `command` that runs before the first task, after a failed one and every 10s; while it fails or takes more than 30s, the node takes no new work, and all users see its output as the reason")
 	f.Var(&o.maxRuntime, "max-runtime", "exit after this time, as in 4h: tasks with checkpoints are saved in time and continue elsewhere (default: SLURM_JOB_END_TIME in a job of Slurm 23.02 or later, else no limit)")
 	f.BoolVar(&o.machine.Spot, "spot", false, "mark the node as a Spot machine (default: from the cloud's metadata service)")
 	f.Float64Var(&o.machine.Price, "price", 0, "`price` of the machine per hour, in any currency, as in 0.41; for the cost of jobs, and in volley usage")

@@ -80,7 +80,7 @@ func checkCgroups(r *Report, p runner.Probe) {
 	default:
 		r.warn("cgroup", finding.TaskIsolationLimited.NewWithRemedy("",
 			fmt.Sprintf("memory of tasks is only sampled, and cpu is not limited: %v; %v", p.NoLoginScope, p.NoCgroups),
-			"start workers as a systemd service with Delegate=yes"))
+			"your own runs work without; start the workers of a cluster as a systemd service with Delegate=yes"))
 	}
 }
 
