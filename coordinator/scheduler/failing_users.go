@@ -5,12 +5,22 @@ package scheduler
 import (
 	"math"
 	"slices"
+	"strings"
+	"unicode"
 
 	"github.com/volley-batch/volley/coordinator/state"
 )
 
-// longestUserPause, in milliseconds, is how soon a repaired node gets a user's waiting jobs again at the latest.
-const longestUserPause = 10 * 60_000
+// Times are in milliseconds.
+const (
+	// longestUserPause is how soon a repaired node gets a user's waiting jobs again at the latest.
+	longestUserPause = 10 * 60_000
+	// verdictWait is how long after the first failure a busy host has to show that it does better. A broken node fails
+	// jobs faster than any ends elsewhere.
+	verdictWait = 5_000
+	// siblingGap is how much earlier a job of the same loop of submits may have come.
+	siblingGap = 10_000
+)
 
 // failsJobsOfUser reports whether the last jobs of the job's user have all failed on the worker, and nothing says that
 // this one is different.
@@ -27,7 +37,7 @@ func findAvoidanceOfUser(s *state.State, j *state.Job, w *state.Worker, now int6
 	here := w.OutcomesOfUser(j.User)
 	trialAt := here.LastAt + userPause(here, j.Created)
 	switch {
-	case now >= trialAt+leastPause, !hasBetterHostForUser(s, j, s.Launches().HostOf(w)):
+	case now >= trialAt+leastPause, !hasBetterHostForUser(s, j, w, now):
 		return avoidNothing
 	case now < trialAt, runsJobOfUser(s, w, j.User):
 		return avoidAll
@@ -43,9 +53,11 @@ func userPause(here state.HostOutcomes, submitted int64) int64 {
 	return min(max(leastPause, pauseFactor*(here.LastAt-here.FailingSince)), longestUserPause)
 }
 
-// hasBetterHostForUser reports whether another host is worth waiting for. One that is busy and has not shown that it does
-// better counts only while a single host fails: if several do, the jobs are the likelier cause.
-func hasBetterHostForUser(s *state.State, j *state.Job, than string) bool {
+// hasBetterHostForUser reports whether another host is worth waiting for. One that is only busy counts for verdictWait, and
+// only while a single host fails: if several do, the jobs are the likelier cause.
+func hasBetterHostForUser(s *state.State, j *state.Job, failing *state.Worker, now int64) bool {
+	than := s.Launches().HostOf(failing)
+	failingSince := failing.OutcomesOfUser(j.User).FailingSince
 	needs := needsOfJob(s, j)
 	var hasUntried, failsElsewhere bool
 	visits := 0
@@ -56,7 +68,7 @@ func hasBetterHostForUser(s *state.State, j *state.Job, than string) bool {
 		switch {
 		case !isBetterHost(s, j, w, than):
 			failsElsewhere = failsElsewhere || (failsJobsOfUser(s, j, w) && s.Launches().HostOf(w) != than)
-		case w.OutcomesOfUser(j.User).HasSucceeded, fits(w.Room(), j.Shape) > 0, runsJobOfUser(s, w, j.User):
+		case fits(w.Room(), j.Shape) > 0, doesWellForUser(s, j, w, min(j.Created, failingSince)):
 			return true
 		default:
 			hasUntried = true
@@ -66,7 +78,28 @@ func hasBetterHostForUser(s *state.State, j *state.Job, than string) bool {
 			break
 		}
 	}
-	return hasUntried && !failsElsewhere
+	return hasUntried && !failsElsewhere && now < failingSince+verdictWait
+}
+
+// doesWellForUser reports whether a task of the job's user has succeeded on the worker since a time, or a sibling of the job
+// runs there. What is older says nothing about the jobs that fail now.
+func doesWellForUser(s *state.State, j *state.Job, w *state.Worker, since int64) bool {
+	if o := w.OutcomesOfUser(j.User); o.HasSucceeded && o.LastAt >= since {
+		return true
+	}
+	return slices.ContainsFunc(w.Leases(), func(id uint64) bool {
+		other := s.Job(s.Lease(id).Job)
+		return other.User == j.User && other.Created >= since-siblingGap && differOnlyInNumbers(other, j)
+	})
+}
+
+// differOnlyInNumbers reports whether two jobs run the same, but for a seed, say.
+func differOnlyInNumbers(a, b *state.Job) bool {
+	isAlike := func(x, y string) bool {
+		return x == y || slices.Equal(strings.FieldsFunc(x, unicode.IsDigit), strings.FieldsFunc(y, unicode.IsDigit))
+	}
+	return isAlike(a.Spec.GetName(), b.Spec.GetName()) && isAlike(a.Spec.GetRun(), b.Spec.GetRun()) &&
+		slices.EqualFunc(a.Spec.GetCommand(), b.Spec.GetCommand(), isAlike)
 }
 
 func runsJobOfUser(s *state.State, w *state.Worker, user string) bool {

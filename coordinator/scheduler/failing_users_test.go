@@ -4,6 +4,7 @@ package scheduler
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -85,6 +86,46 @@ func TestWhenAUserAvoidsANode(t *testing.T) {
 		}
 		if failed != tc.wantFailed {
 			t.Errorf("%s: %d jobs have failed, want %d", tc.name, failed, tc.wantFailed)
+		}
+	}
+}
+
+func TestBusyNodeMustShowThatItDoesBetter(t *testing.T) {
+	t.Parallel()
+	const submitted = 60_000
+	for _, tc := range []struct {
+		name string
+		// The other node runs user's job with this command from startedAt, and one of ann has succeeded there at succeededAt.
+		user, run              string
+		startedAt, succeededAt int64
+		wantFailed             int
+	}{
+		{"another user's job", "bob", "train 0", submitted, 0, 10},
+		{"another job of hers", "ann", "serve", submitted, 0, 10},
+		{"a like job of before", "ann", "train 0", 1, 0, 10},
+		{"a success of before", "ann", "serve", 1, 1, 10},
+		{"a sibling", "ann", "train 0", submitted, 0, 3},
+		{"a fresh success", "bob", "serve", submitted, submitted, 3},
+	} {
+		c := newCluster(t, Options{})
+		submit := func(user, run string, at int64) {
+			c.must(&journalv1.Entry{TimeMs: at, Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: 1, User: user, Spec: &volleyv1.JobSpec{Name: "j", Run: run}}}})
+			c.plan(true)
+		}
+		c.node("n2", 1)
+		if tc.succeededAt > 0 {
+			submit("ann", "true", tc.succeededAt)
+			endTasksOn(c, "n2", false)
+		}
+		submit(tc.user, tc.run, tc.startedAt)
+		c.node("n1", 1)
+		for i := range 10 {
+			submit("ann", "train "+strconv.Itoa(i+1), submitted)
+		}
+		failed := failAllOn(c, "n1")
+		c.p.SetTime(c.st.Now() + verdictWait)
+		if failed += failAllOn(c, "n1"); failed != tc.wantFailed {
+			t.Errorf("%s: %d jobs have run, want %d", tc.name, failed, tc.wantFailed)
 		}
 	}
 }

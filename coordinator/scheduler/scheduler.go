@@ -105,6 +105,9 @@ const maxDecisions = 256
 // periodically, so that a worker which fell idle while others had little backlog gets work when
 // those turn out to be slow.
 func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
+	if all {
+		s.NoteOutages(max(s.Now(), p.preemptor.clock))
+	}
 	p.companions.placeCompanions(s, all, emit)
 	dirty := s.TakeDirtyWorkers()
 	if len(p.unfinished) > 0 {

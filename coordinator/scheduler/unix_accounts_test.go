@@ -112,3 +112,28 @@ func TestJobWaitsForANodeWithItsHome(t *testing.T) {
 	c.want(true, "take back: lease 2 [1 1]")
 	c.want(true)
 }
+
+func TestJobWaitsOnlyAWhileForTheNodeWithItsHome(t *testing.T) {
+	t.Parallel()
+	for name, outage := range map[string]*journalv1.Entry{
+		"lost":   {Op: &journalv1.Entry_WorkerLost{WorkerLost: &journalv1.WorkerLost{NodeId: "n2", Epoch: 1}}},
+		"closed": {Op: &journalv1.Entry_WorkerDrain{WorkerDrain: &journalv1.WorkerDrain{NodeId: "n2", Drain: true, Fault: "no /data"}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, Options{})
+			joinWithHomes(c, "n1")
+			joinWithHomes(c, "n2")
+			reportHome(c, "n1", false)
+			reportHome(c, "n2", true)
+			c.must(outage)
+			submitAsBoundUser(c, 1, nil)
+			c.want(true)
+			began := c.st.Now()
+			c.p.SetTime(began + state.HomeWait - 1)
+			c.want(true)
+			c.p.SetTime(began + state.HomeWait)
+			c.want(true, "n1: job 1 attempt 1 lease 1 parallel 1 [0 1]")
+		})
+	}
+}

@@ -157,8 +157,9 @@
 //
 // # Homes
 //
-// Workers say which homes of accounts they have. One that lacks a home matches none of the account's jobs while another has it,
-// or is about to say (holderOfMissingHome in homes.go). No entry depends on that.
+// Workers say which homes of accounts they have. One that lacks a home matches none of the account's jobs that could run on
+// those that have it, or are about to say (holderOfMissingHome in homes.go). A node that is out of use counts for HomeWait
+// (State.NoteOutages). No entry depends on that.
 //
 // # Devices
 //

@@ -16,7 +16,7 @@ func homeEntry(node string, account *volleyv1.NodeAccount) *journalv1.Entry {
 }
 
 func helloOfFormat(node string, format uint32) *journalv1.Entry {
-	return &journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: &volleyv1.Hello{NodeId: node, Name: node, Epoch: 1, JobFormat: format}}}}
+	return &journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: &volleyv1.Hello{NodeId: node, Name: node, Epoch: 1, JobFormat: format, Capacity: &volleyv1.Resources{CpuMilli: 2000}}}}}
 }
 
 func TestWhenAMissingHomeCounts(t *testing.T) {
@@ -39,14 +39,14 @@ func TestWhenAMissingHomeCounts(t *testing.T) {
 		{"the other is still looking", []*journalv1.Entry{joins}, "its home /h is gone, and b has not looked for it yet", 0},
 		{"the other is too old to look", []*journalv1.Entry{helloOfFormat("b", FormatFaults-1)}, "", 0},
 		{"the other was lost before it looked", []*journalv1.Entry{joins, isLost}, "", 0},
-		{"the other had it, and is lost", []*journalv1.Entry{joins, homeEntry("b", has), isLost}, "its home /h is gone, while b had it, which counts until `volley node rm b`", 1},
+		{"the other had it, and is lost", []*journalv1.Entry{joins, homeEntry("b", has), isLost}, "its home /h is gone, while b has it, which counts until that has been out of use for 10 minutes", 1},
 		{"the other was removed", []*journalv1.Entry{joins, homeEntry("b", has), isLost, isRemoved}, "", 0},
 	} {
 		s := New()
 		mustApply(t, s, helloOfFormat("a", FormatFaults))
 		mustApply(t, s, homeEntry("a", lacks))
 		place := NewPlace(&volleyv1.JobSpec{})
-		place.requireAccount("alee")
+		place.requireAccount("alee", &volleyv1.JobSpec{})
 		for _, e := range tc.other {
 			place.Matches(s.WorkerByNode("a")) // fills the cache
 			mustApply(t, s, e)
@@ -60,6 +60,42 @@ func TestWhenAMissingHomeCounts(t *testing.T) {
 			if got := w.Proto(st).GetMissingHomes(); got != tc.wantCounted {
 				t.Errorf("%s: %d homes are missing, want %d", tc.name, got, tc.wantCounted)
 			}
+		}
+	}
+}
+
+func TestHomeCountsOnlyWhereTheJobCouldRun(t *testing.T) {
+	t.Parallel()
+	s := New()
+	mustApply(t, s, helloOfFormat("a", FormatFaults))
+	mustApply(t, s, homeEntry("a", &volleyv1.NodeAccount{Name: "alee", MissingHome: "/h is gone"}))
+	for _, node := range []string{"b", "c"} {
+		mustApply(t, s, helloOfFormat(node, FormatFaults))
+		mustApply(t, s, homeEntry(node, &volleyv1.NodeAccount{Name: "alee", HasHome: true}))
+	}
+	large := &volleyv1.Resources{CpuMilli: 3000}
+	for _, tc := range []struct {
+		name string
+		spec *volleyv1.JobSpec
+		want bool
+	}{
+		{"a small job", &volleyv1.JobSpec{}, true},
+		{"more CPUs", &volleyv1.JobSpec{Resources: large}, false},
+		{"a GPU", &volleyv1.JobSpec{Resources: &volleyv1.Resources{Gpu: 1}}, false},
+		{"another pool", &volleyv1.JobSpec{Placement: &volleyv1.Placement{Pool: "gpu"}}, false},
+		{"a label", &volleyv1.JobSpec{Placement: &volleyv1.Placement{Labels: []*volleyv1.Label{{Key: "k", Value: "v"}}}}, false},
+		{"two nodes", &volleyv1.JobSpec{MultiNode: &volleyv1.MultiNode{Nodes: 2}}, true},
+		{"three nodes", &volleyv1.JobSpec{MultiNode: &volleyv1.MultiNode{Nodes: 3}}, false},
+		{"two to three nodes", &volleyv1.JobSpec{MultiNode: &volleyv1.MultiNode{Nodes: 3, MinNodes: 2}}, true},
+		{"four nodes that share workers", &volleyv1.JobSpec{MultiNode: &volleyv1.MultiNode{Nodes: 4, ShareWorkers: true}}, true},
+		{"five nodes that share workers", &volleyv1.JobSpec{MultiNode: &volleyv1.MultiNode{Nodes: 5, ShareWorkers: true}}, false},
+		{"three ranks on a node", &volleyv1.JobSpec{MultiNode: &volleyv1.MultiNode{Nodes: 1, RanksPerNode: 3}}, false},
+		{"a large group", &volleyv1.JobSpec{MultiNode: &volleyv1.MultiNode{Nodes: 2, Groups: []*volleyv1.NodeGroup{{First: 1, Count: 1, Resources: large}}}}, false},
+	} {
+		place := NewPlace(tc.spec)
+		place.requireAccount("alee", tc.spec)
+		if got := place.LacksHome(s.WorkerByNode("a")); got != tc.want {
+			t.Errorf("%s: it keeps off the node: %v, want %v", tc.name, got, tc.want)
 		}
 	}
 }
@@ -83,7 +119,7 @@ func TestLaunchedWorkersCompareHomesWithinTheirPool(t *testing.T) {
 		{"launched ones of a pool", worker("1", "ec2"), worker("2", "ec2"), true},
 		{"a launched one that has left", worker("2", "ec2"), gone, false},
 	} {
-		if got := findHomeHolder([]*Worker{tc.other}, homeKeyOf(tc.lacking, "alee")) != nil; got != tc.want {
+		if got := len(listHomeHolders([]*Worker{tc.other}, homeKeyOf(tc.lacking, "alee"))) > 0; got != tc.want {
 			t.Errorf("%s: the other counts: %v, want %v", tc.name, got, tc.want)
 		}
 	}

@@ -68,7 +68,7 @@ const forgetFailuresAfter = 30 * 60_000
 // noteUserOutcome counts the success of any task of a user, or the first failure of one of their jobs.
 func noteUserOutcome(w *Worker, user string, succeeded bool, now int64) {
 	old := w.userOutcomes[user]
-	next := HostOutcomes{HasSucceeded: true}
+	next := HostOutcomes{HasSucceeded: true, LastAt: now}
 	switch {
 	case succeeded:
 	case old.Failures > 0 && now-old.LastAt < forgetFailuresAfter:

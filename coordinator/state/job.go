@@ -1435,7 +1435,7 @@ func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 		jobLinks:     newJobLinks(m.GetDepends(), m.GetSatisfied(), m.GetDependents()).withCompanions(m.GetCompanions(), m.GetCompanionError()),
 		shownReasons: m.GetShownReasons(), reusesDetails: m.GetReusesDetails(), KeptDone: m.GetKeptDone(), Pinned: m.GetPinned(),
 	}
-	j.Place.requireAccount(m.GetUnixAccount())
+	j.Place.requireAccount(m.GetUnixAccount(), j.Spec)
 	j.jobProgress = &jobProgress{
 		Started: m.GetStarted(), Stopped: m.GetStopped(), cancelReason: m.GetCancelReason(), cancelledBy: m.GetCancelledBy(), fence: m.GetFence(), reads: m.GetReads(), nodeFacts: m.GetNodeFacts(),
 		best: Best{OK: m.GetHasBest(), Index: m.GetBestIndex(), Value: m.GetBestValue()}, partsReleased: m.GetPartsReleased(), heldByOverlap: m.GetHeldByOverlap(),

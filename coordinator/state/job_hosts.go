@@ -51,7 +51,7 @@ func moveToPool(lc *jobLifecycle, j *Job, pool string) {
 	account := j.Place.UnixAccount()
 	j.Spec = specInPool(j.Spec, pool)
 	j.Place = NewPlace(j.Spec)
-	j.Place.requireAccount(account)
+	j.Place.requireAccount(account, j.Spec)
 	if !j.terminal {
 		lc.updateLists(j)
 	}

@@ -115,7 +115,7 @@ func (lc *jobLifecycle) startCompanion(j *Job, kind volleyv1.CompanionKind) {
 	}
 	op := &journalv1.Submit{Spec: companionSpec(j, kind), Size: 1, User: j.User}
 	c := newJob(op, lc.jobs.nextID, lc.jobs.epoch, lc.step.now, newJobProgress(true))
-	c.Place.requireAccount(j.Place.unixAccount)
+	c.Place.requireAccount(j.Place.unixAccount, c.Spec)
 	lc.jobs.nextID++
 	lc.jobs.add(c)
 	lc.countLive(c, 1)
@@ -189,7 +189,7 @@ func (lc *jobLifecycle) submitWithHold(op *journalv1.Submit, isHeld bool) (Resul
 		return Result{}, err
 	}
 	j := newJob(op, lc.jobs.nextID, lc.jobs.epoch, lc.step.now, lc.jobs.progressOfNewJob(op.GetTally()))
-	j.Place.requireAccount(lc.bindings.AccountOf(j.User))
+	j.Place.requireAccount(lc.bindings.AccountOf(j.User), j.Spec)
 	j.heldByOverlap = isHeld
 	setReasonsToWait(lc, j, j.Spec.GetHeld(), j.Spec.GetNotBefore() > lc.step.now)
 	lc.jobs.nextID++
@@ -270,7 +270,7 @@ func (lc *jobLifecycle) completeDeferred(op *journalv1.Submit) (Result, error) {
 	j = lc.jobs.writable(j.ID)
 	lc.countLive(j, -1)
 	complete := newJob(op, j.ID, j.epoch, j.Created, j.jobProgress)
-	complete.Place.requireAccount(j.Place.unixAccount)
+	complete.Place.requireAccount(j.Place.unixAccount, complete.Spec)
 	complete.Key, complete.User, complete.jobLinks, complete.sequential = j.Key, j.User, j.jobLinks, j.sequential
 	complete.indexedState, complete.eventState, complete.changing = j.indexedState, j.eventState, j.changing
 	*j = *complete

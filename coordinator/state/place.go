@@ -41,6 +41,8 @@ type placeScope struct {
 	chosenPool string
 	// unixAccount is what the tasks run as; empty: none.
 	unixAccount string
+	// footprint is set with unixAccount, to tell whether the nodes that have the home could run the job.
+	footprint *footprint
 }
 
 // NewPlace returns the place that a job asks for.
@@ -106,10 +108,11 @@ func (p *Place) choosePool(pool string) {
 }
 
 // requireAccount restricts a place fresh from NewPlace to the workers that run tasks as a Unix account, if any.
-func (p *Place) requireAccount(account string) {
+func (p *Place) requireAccount(account string, spec *volleyv1.JobSpec) {
 	if account != "" {
 		p.unixAccount = account
-		p.key = "account " + account + "\x00" + p.key // first, where no label can pose as it
+		p.footprint = footprintOf(spec)
+		p.key = "account " + account + "\x00" + p.footprint.key() + "\x00" + p.key // first, where no label can pose as it
 	}
 }
 
@@ -124,15 +127,15 @@ func (p *Place) lacksAccount(w *Worker) bool {
 	return refusalOfAccount(w, p.unixAccount) != "" || p.LacksHome(w)
 }
 
-// LacksHome reports whether the worker lacks the home of the job's Unix account, while another has it.
-func (p *Place) LacksHome(w *Worker) bool { return holderOfMissingHome(w, p.unixAccount) != nil }
+// LacksHome reports whether the worker lacks the home of the job's Unix account, while others have it and could run the job.
+func (p *Place) LacksHome(w *Worker) bool { return holderOfMissingHome(w, p) != nil }
 
 // AccountRefusal says why the job's Unix account alone keeps the worker from running the tasks, or returns "".
 func (p *Place) AccountRefusal(w *Worker) string {
 	if !p.lacksAccount(w) || !p.matchesWithoutAccount(w) {
 		return ""
 	}
-	return cmp.Or(refusalOfAccount(w, p.unixAccount), describeMissingHome(w, p.unixAccount))
+	return cmp.Or(refusalOfAccount(w, p.unixAccount), describeMissingHome(w, p))
 }
 
 // namedOrChosenPool is the one that was chosen, or that the job names; empty: neither.

@@ -57,7 +57,7 @@ func (pj *pointJobs) submit(sweep *Job, i uint64) {
 	lc := pj.lifecycle
 	op := &journalv1.Submit{Spec: pointSpec(sweep, i), Size: sharding.Ranks(sweep.Spec.GetMultiNode()), User: sweep.User, ShownReasons: sweep.shownReasons}
 	j := newJob(op, pj.jobs.nextID, pj.jobs.epoch, pj.step.now, newJobProgress(sweep.countInterruptions))
-	j.Place.requireAccount(sweep.Place.unixAccount)
+	j.Place.requireAccount(sweep.Place.unixAccount, j.Spec)
 	setUpdates(lc, j, updatesOfPoint(sweep))
 	pj.jobs.nextID++
 	pj.jobs.add(j)

@@ -58,6 +58,8 @@ type Worker struct {
 	leaving bool
 	// fault is what is wrong with the node, if that is why it is leaving.
 	fault string
+	// outage is kept by State.NoteOutages.
+	outage outage
 	// userOutcomes is by user, and counts jobs where those of a job count attempts. It ends with the process.
 	userOutcomes map[string]HostOutcomes
 	// goneAt is when the worker was lost or left, in Unix milliseconds, see GoneAt.

@@ -43,7 +43,7 @@ var (
 	NodeLacksHomes = define(topicClusterProblems, &Kind{
 		Name:          "node-lacks-homes",
 		Severity:      Warning,
-		Meaning:       "A node lacks home directories that other nodes have, and gets no tasks of their accounts.",
+		Meaning:       "A node lacks home directories that other nodes have, and gets no jobs of their accounts that those can run.",
 		Remedy:        "mount the homes there; it then takes those tasks again by itself",
 		IsOutsideJobs: true,
 	})

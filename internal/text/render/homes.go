@@ -9,5 +9,5 @@ func MissingHomes(n *volleyv1.Node) string {
 	if n.GetMissingHomes() == 0 {
 		return ""
 	}
-	return "it gets no tasks of " + Plural(uint64(n.GetMissingHomes()), "account") + " whose home only other nodes have"
+	return "it lacks the home of " + Plural(uint64(n.GetMissingHomes()), "account") + ", whose jobs go to the nodes that have it if those can run them"
 }

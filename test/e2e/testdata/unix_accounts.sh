@@ -66,14 +66,16 @@ test "$(stat -c %U out.0 /home/vision/shared | uniq)" = alee
 kill $plain
 wait $plain
 
-# A node that has not mounted the home gets none of her tasks, and is on the list of problems.
+# A node that has not mounted the home gets none of her tasks that another could run, and is on the list of problems.
 unshare --mount bash -c 'mount -t tmpfs -o mode=755 none /home/alee; exec "$@"' - \
-  volley "${worker[@]}" --name bare --label bare=1 --data $site/bare --token "$(token worker bare)" --task-user 7300000-7304095 > $site/bare.log 2>&1 &
+  volley "${worker[@]}" --name bare --data $site/bare --token "$(token worker bare)" --task-user 7300000-7304095 > $site/bare.log 2>&1 &
 bare=$!
-job=$(ann submit -o name --set placement.labels.bare=1 -- true)
+volley node drain full
+job=$(ann submit -o name -- true)
 await says 'bare cannot run tasks as the account alee: its home .* while full has it' ann why "$job"
-says 'bare: it gets no tasks of 1 account' volley doctor
+says 'bare: it lacks the home of 1 account' volley doctor
 ann cancel "$job"
+volley node resume full
 kill $bare
 wait $bare
 
