@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/output"
 )
 
 // awaitFault returns the fault of the next drain. No report may come before it, or its tasks would be granted again.
@@ -54,6 +55,45 @@ func TestOnlyTheNodesFaultClosesIt(t *testing.T) {
 			t.Errorf("%v: %+v", spec, r)
 		}
 	}
+}
+
+func TestWorkerMakesDeletedDirectoriesAgain(t *testing.T) {
+	t.Parallel()
+	x := &site{t: t, c: newCoordinator(t), dir: t.TempDir(), led: newLedger(t)}
+	short, err := os.MkdirTemp("", "s") //nolint:usetesting // the path of a socket must be short
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(short) })
+	sockets := filepath.Join(short, "sock")
+	x.r = x.c.start(Config{DataDir: x.dir, SocketDir: sockets, Capacity: cpus(1), ClosesWhenStartsFail: true})
+	x.s = x.c.welcomed()
+	run := func(spec *volleyv1.JobSpec, want volleyv1.Outcome) {
+		t.Helper()
+		lease := x.grant(spec, 1, 1)
+		x.s.collect(x.led, true, "the task", func() bool { return x.led.finished(lease) == 1 })
+		if r := x.led.results[lease][0]; r.outcome != want {
+			t.Fatalf("%v: %+v", spec, r)
+		}
+	}
+	remove := func(dir string) {
+		t.Helper()
+		if err := os.Rename(dir, dir+".gone"); err != nil { // at one stroke, since the worker may write there
+			t.Fatal(err)
+		}
+		_ = os.RemoveAll(dir + ".gone")
+	}
+	good := &volleyv1.JobSpec{Run: `test -S "$VOLLEY_SOCKET" && echo fine`}
+	run(good, volleyv1.Outcome_OUTCOME_UNSPECIFIED)
+	remove(filepath.Join(x.dir, "output"))
+	run(good, volleyv1.Outcome_OUTCOME_UNSPECIFIED)
+	if _, err := output.BytesByJob(filepath.Join(x.dir, "output")); err != nil {
+		t.Errorf("the logs have no index: %v", err)
+	}
+	remove(sockets)
+	run(&volleyv1.JobSpec{Command: []string{"misspelt-command"}}, volleyv1.Outcome_OUTCOME_KILLED)
+	x.s.await("ready", (*volleyv1.ConnectRequest).GetReady)
+	run(good, volleyv1.Outcome_OUTCOME_UNSPECIFIED)
 }
 
 func TestTasksFailWhereNobodyRepairsTheNode(t *testing.T) {

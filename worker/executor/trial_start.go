@@ -32,34 +32,54 @@ const (
 //
 // r is the result of the slot's last task, if that is not reported yet, or nil.
 func TrialStart(s *Slot, r *Result) error {
-	err := tryDirectories(s.p.cfg, s.number)
+	dir := filepath.Join(s.p.cfg.path(workDir), ".trial-"+strconv.Itoa(s.number))
+	defer os.RemoveAll(dir) //nolint:errcheck // the next trial uses what is left
+	err := tryDirectories(s.p.cfg, dir)
+	if err == nil {
+		err = trySocket(s, r == nil)
+	}
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return tryProcess(s, r)
+	return tryProcess(s, dir, r)
 }
 
-// tryDirectories makes a working directory, and checks those for the logs and files of tasks.
-func tryDirectories(cfg *Config, slot int) error {
-	dir := filepath.Join(cfg.path(workDir), ".trial-"+strconv.Itoa(slot))
+// tryDirectories makes the working directory dir, and checks those for the logs and files of tasks.
+func tryDirectories(cfg *Config, dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	err := os.WriteFile(filepath.Join(dir, "file"), []byte{0}, 0o600)
-	_ = os.RemoveAll(dir) // the next trial uses what is left
-	if err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "file"), []byte{0}, 0o600); err != nil {
 		return err
 	}
-	if err := checkWritable(cfg.path(outputDir)); err != nil {
-		return err
-	}
-	if err := checkWritable(cfg.path(blobsDir)); !errors.Is(err, fs.ErrNotExist) { // it is made when a job has files
-		return err
+	for _, name := range []string{outputDir, blobsDir} {
+		err := checkWritable(cfg.path(name))
+		if errors.Is(err, fs.ErrNotExist) { // the task that needs it makes it
+			err = checkWritable(cfg.DataDir)
+		}
+		if err != nil {
+			return err
+		}
 	}
 	return nil
+}
+
+// trySocket looks for the slot's socket. An idle slot gets a new one for one that was deleted.
+func trySocket(s *Slot, isIdle bool) error {
+	if s.sock == nil || s.warm != nil {
+		return nil
+	}
+	if _, err := os.Lstat(s.sock.Path); err == nil || !isIdle {
+		return err
+	}
+	fresh, err := s.p.sockets.Replace(s.sock)
+	if err == nil {
+		s.sock = fresh
+	}
+	return err
 }
 
 func checkWritable(dir string) error {
@@ -69,8 +89,8 @@ func checkWritable(dir string) error {
 	return nil
 }
 
-// tryProcess starts a shell as the slot starts tasks. It returns nil if that cannot be tried.
-func tryProcess(s *Slot, r *Result) error {
+// tryProcess starts a shell in dir as the slot starts tasks. It returns nil if that cannot be tried.
+func tryProcess(s *Slot, dir string, r *Result) error {
 	if s.warm != nil || mayLackUsers(s.p.cfg.Sandbox, s.p.nextSlot.Load()) {
 		return nil
 	}
@@ -78,7 +98,8 @@ func tryProcess(s *Slot, r *Result) error {
 		return nil //nolint:nilerr // jobs that name their program need no shell
 	}
 	s.selectLauncher(s.p.Supervisor != nil && s.p.cfg.Apart == nil)
-	spec := &runner.Spec{Path: trialShell, Args: []string{"sh", "-c", ":"}, Env: []string{"VOLLEY_JOB_ID=trial"}, Dir: "/", Timeout: trialTimeout}
+	spec := &runner.Spec{Path: trialShell, Args: []string{"sh", "-c", ":"}, Env: []string{"VOLLEY_JOB_ID=trial"}, Dir: dir, Timeout: trialTimeout}
+	spec.Owner.Dir = dir
 	if err := s.launcher.prepareTrial(spec); err != nil {
 		return err
 	}

@@ -153,6 +153,9 @@ func (s *Slot) rotateIfNeeded() error {
 	if err := s.leaveSegment(); err != nil {
 		return err
 	}
+	if err := st.restoreDir(); err != nil {
+		return err
+	}
 	id := st.nextSeg
 	st.nextSeg++
 	var files [2]int

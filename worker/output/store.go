@@ -519,6 +519,18 @@ func (s *Store) compactIfWasteful() error {
 	if !s.index.isWorthRewriting() {
 		return nil
 	}
+	return s.rewriteIndex()
+}
+
+// restoreDir makes the directory and its index again if someone has deleted them. With mu held.
+func (s *Store) restoreDir() error {
+	if os.Mkdir(s.dir, 0o700) != nil {
+		return nil //nolint:nilerr // mostly it exists, and otherwise the caller's next file has the error
+	}
+	return s.rewriteIndex()
+}
+
+func (s *Store) rewriteIndex() error {
 	return s.index.rewrite(func(put func(*record)) {
 		for id, j := range s.jobs {
 			for e := range j.entries.valuesFrom(0) {

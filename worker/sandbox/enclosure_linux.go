@@ -30,6 +30,25 @@ type enclosure struct {
 	// vars are the variables of the user, as box.vars; empty: as they are.
 	vars   [numVars]string
 	images *imageHost // nil until a task runs in an image
+	// held are the worker's directories that it has mounted or open.
+	held []heldDir
+}
+
+// heldDir is a path, and the device and inode that it had; zeros: none.
+type heldDir struct {
+	path  string
+	inode [2]uint64
+}
+
+func lookAtDir(path string) heldDir {
+	var st unix.Stat_t
+	_ = unix.Stat(path, &st)
+	return heldDir{path, [2]uint64{st.Dev, st.Ino}}
+}
+
+// isStale reports whether someone has deleted or replaced a directory, of which its tasks would get the old one.
+func (e *enclosure) isStale() bool {
+	return slices.ContainsFunc(e.held, func(d heldDir) bool { return lookAtDir(d.path) != d })
 }
 
 // openEnclosure kills what an earlier holder of the number has left running. Its files stay until wipe.
@@ -51,6 +70,12 @@ func openEnclosure(s *Sandbox, number int, of tenant) (_ *enclosure, err error) 
 			return nil, err
 		}
 	}
+	if err := s.openDirs(); err != nil { // someone may have deleted one
+		return nil, err
+	}
+	for _, dir := range slices.Concat(s.opts.Visible, s.opts.ReadOnly) {
+		e.held = append(e.held, lookAtDir(dir))
+	}
 	if s.hasNamespaces {
 		e.store, err = s.storeCover.hideStore(s.opts.Store, s.log)
 		if err != nil {
@@ -62,6 +87,7 @@ func openEnclosure(s *Sandbox, number int, of tenant) (_ *enclosure, err error) 
 	} else if err := e.openTmp(); err != nil {
 		return nil, fmt.Errorf("sandbox: %w", err)
 	}
+	e.held = append(e.held, lookAtDir(e.tmpDir))
 	e.setVariables()
 	return e, nil
 }

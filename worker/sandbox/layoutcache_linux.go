@@ -27,7 +27,7 @@ const (
 )
 
 // errThreadLost says that a thread has stayed in an image or a view.
-var errThreadLost = errors.New("the worker's thread cannot leave the task's files")
+var errThreadLost = errors.New("the worker's thread cannot leave the task's files, which only a restart of the worker mends")
 
 // layoutCache starts the processes of one enclosure in images, and owns their layouts. The process must be
 // allowed to mount. It is safe for concurrent use.

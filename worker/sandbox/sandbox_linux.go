@@ -493,7 +493,7 @@ func (s *Sandbox) Slot(n int) (*Slot, error) {
 		return t, nil
 	}
 	if err := s.pinThread(); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("slot %d has no sandbox, which only a restart of the worker mends: %w", n, err)
 	}
 	_ = t.openOwn() // each task tries again and has the error, so the slot outlasts a fault of the node
 	return t, nil

@@ -267,7 +267,7 @@ func (t *Slot) threadError() *error {
 // prepare makes the slot's enclosure ready for a task, gives the task its directory and socket, and returns
 // its adapted environment.
 func (t *Slot) prepare(dir string, taskEnv []string) ([]string, error) {
-	if !t.runsRank.Load() && !t.hasOwnEnclosure() {
+	if !t.runsRank.Load() && (!t.hasOwnEnclosure() || t.isStale()) {
 		if err := t.openOwn(); err != nil {
 			return nil, err
 		}
@@ -465,7 +465,7 @@ func (t *Slot) Leave(attr *syscall.ProcAttr) {
 	if err := t.leaveFiles(); err != nil {
 		// What the worker does next on this thread would be done to the wrong
 		// files; nothing starts any more.
-		err = fmt.Errorf("slot %d: the worker's thread cannot leave the task's files: %w", t.number, err)
+		err = fmt.Errorf("slot %d: %w: %w", t.number, errThreadLost, err)
 		*t.threadError() = err
 		t.box.log.Error("a slot is out of use", "slot", t.number, "error", err)
 	}

@@ -47,6 +47,21 @@ func wantShellOutput(t *testing.T, s *testSlot, owner runner.Owner, dir, line, w
 }
 
 //test:system
+func TestSlotOutlastsDeletedDirectories(t *testing.T) {
+	w := newWorkerWithViews(t)
+	s := w.slot(t, 0)
+	const writeAll = "echo a >file && echo b >/tmp/file && cat file /tmp/file"
+	wantShellOutput(t, s, runner.Owner{}, "1/0.1", writeAll, "a b")
+	for _, dir := range []string{"work", "tmp/0", "tmp", "blobs"} {
+		must(t, os.RemoveAll(w.path(dir)))
+		wantShellOutput(t, s, runner.Owner{}, "1/0.1", writeAll, "a b")
+	}
+	if info, err := os.Stat(w.work); err != nil || info.Mode().Perm() != 0o711 {
+		t.Errorf("the new directory is %v, %v", info, err)
+	}
+}
+
+//test:system
 func TestTaskSeesOnlyWhatItIsGiven(t *testing.T) {
 	w := newWorkerWithViews(t)
 	s := w.slot(t, 0)

@@ -269,9 +269,13 @@ func (s *Store) provide(ctx context.Context, in *volleyv1.Input, file string, so
 			return kept, err
 		}
 	}
-	switch {
-	case source == nil:
+	if source == nil {
 		return "", errNotStored
+	}
+	if os.Mkdir(s.dir, 0o711) == nil { // someone has deleted it
+		_ = os.Chmod(s.dir, 0o711) // whatever the umask
+	}
+	switch {
 	case hasContentOf(s.local, in):
 		err = s.local.Read(in.GetDigest(), func(content Section) error { return s.addLocal(in, path, content) })
 	case in.GetArchive():

@@ -113,6 +113,14 @@ func TestFailedTransferLeavesNothing(t *testing.T) {
 	}
 }
 
+func TestDeletedStoreIsMadeAgain(t *testing.T) {
+	t.Parallel()
+	s := openStore(t)
+	must(t, os.RemoveAll(s.dir))
+	_, err := s.Fetch(t.Context(), input("a", "content", 0o644), give("content"))
+	must(t, err)
+}
+
 func TestDamagedFileIsFetchedAgain(t *testing.T) {
 	t.Parallel()
 	s := openStore(t)

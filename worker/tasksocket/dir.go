@@ -86,6 +86,18 @@ func (d *Dir) Listen() (*Socket, error) {
 	return listenAt(filepath.Join(d.Path, strconv.Itoa(n)+".sock"), nil)
 }
 
+// Replace closes the socket of an idle slot, and listens at its path anew. After an error the old one stays.
+func (d *Dir) Replace(old *Socket) (*Socket, error) {
+	if err := os.MkdirAll(d.Path, 0o700); err != nil {
+		return nil, fmt.Errorf("worker: socket directory: %w", err)
+	}
+	s, err := listenAt(old.Path, nil)
+	if err == nil {
+		old.Close(true) // the path is the new one's
+	}
+	return s, err
+}
+
 // Resume takes over the socket of a task that an earlier agent started, with what the task has reported so
 // far. The socket is open, as after Begin and SetTask. With hasRows, rows wait for SetRows.
 func Resume(path string, hasRows bool, asker limit.Requester, shell RemoteShell) (*Socket, error) {

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"os/exec"
 	"strings"
 	"sync"
@@ -132,18 +133,22 @@ func awaitVerdict(ctx, limited context.Context, verdict <-chan string, report fu
 
 // runOnce returns what is wrong, or "".
 func runOnce(ctx context.Context, command string) string {
+	g, err := startGroup()
+	if err != nil {
+		return "its health check cannot start: " + err.Error()
+	}
+	defer g.end()
 	var output tail
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", command)
 	cmd.Stdout = &output
 	cmd.Stderr = &output
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	cmd.SysProcAttr = g.membership()
+	cmd.Cancel = g.kill
 	cmd.WaitDelay = killTime // for children that keep the pipe open
 	if err := cmd.Start(); err != nil {
 		return "its health check cannot start: " + err.Error()
 	}
-	err := cmd.Wait()
-	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // mostly none is left
+	err = cmd.Wait()
 	if cmd.ProcessState != nil && cmd.ProcessState.Success() {
 		return ""
 	}
@@ -155,6 +160,35 @@ func runOnce(ctx context.Context, command string) string {
 		return strings.TrimSuffix(timedOut+": "+words, ": ")
 	}
 	return "its health check fails: " + cmp.Or(words, fmt.Sprint(err))
+}
+
+// group is a process group that ends with this process, however that ends. The kernel's signal at a parent's death would
+// reach the check's shell, but not the program in which that hangs.
+type group struct {
+	// leader kills the group when lifeline is closed.
+	leader   *exec.Cmd
+	lifeline io.Closer
+}
+
+func startGroup() (*group, error) {
+	leader := exec.Command("/bin/sh", "-c", "read -r line; kill -9 0") //nolint:noctx // group.end ends it
+	leader.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	lifeline, err := leader.StdinPipe()
+	if err != nil {
+		return nil, err
+	}
+	return &group{leader, lifeline}, leader.Start()
+}
+
+func (g *group) membership() *syscall.SysProcAttr {
+	return &syscall.SysProcAttr{Setpgid: true, Pgid: g.leader.Process.Pid}
+}
+
+func (g *group) kill() error { return syscall.Kill(-g.leader.Process.Pid, syscall.SIGKILL) }
+
+func (g *group) end() {
+	_ = g.kill()        // the check may have killed all
+	_ = g.leader.Wait() // it says "killed"
 }
 
 // tail keeps the end of what is written to it.

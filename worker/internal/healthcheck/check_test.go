@@ -4,6 +4,8 @@ package healthcheck
 
 import (
 	"context"
+	"io"
+	"os/exec"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -24,6 +26,30 @@ func TestVerdicts(t *testing.T) {
 		if got := runOnce(t.Context(), command); got != want {
 			t.Errorf("%s: got %q, want %q", command, got, want)
 		}
+	}
+}
+
+func TestChildrenOfACheckEndWithTheWorker(t *testing.T) {
+	t.Parallel()
+	g, err := startGroup()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer g.end()
+	check := exec.CommandContext(t.Context(), "/bin/sh", "-c", "sleep 1000 & echo; wait")
+	check.SysProcAttr = g.membership()
+	output, err := check.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := check.Start(); err != nil {
+		t.Fatal(err)
+	}
+	_, _ = output.Read([]byte{0})
+	_ = g.lifeline.Close()    // as the kernel does for a killed worker
+	_, _ = io.ReadAll(output) // until sleep has ended too
+	if err := check.Wait(); err == nil {
+		t.Error("the check was not killed")
 	}
 }
 
