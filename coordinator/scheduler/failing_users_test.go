@@ -124,7 +124,8 @@ func TestBusyNodeMustShowThatItDoesBetter(t *testing.T) {
 		}
 		failed := failAllOn(c, "n1")
 		c.p.SetTime(c.st.Now() + verdictWait)
-		if failed += failAllOn(c, "n1"); failed != tc.wantFailed {
+		failed += failAllOn(c, "n1")
+		if failed != tc.wantFailed {
 			t.Errorf("%s: %d jobs have run, want %d", tc.name, failed, tc.wantFailed)
 		}
 	}
