@@ -33,7 +33,7 @@ const (
 // r is the result of the slot's last task, if that is not reported yet, or nil.
 func TrialStart(s *Slot, r *Result) error {
 	dir := filepath.Join(s.p.cfg.path(workDir), ".trial-"+strconv.Itoa(s.number))
-	defer os.RemoveAll(dir) //nolint:errcheck // the next trial uses what is left
+	defer os.RemoveAll(dir) // the next trial uses what is left
 	err := tryDirectories(s.p.cfg, dir)
 	if err == nil {
 		err = trySocket(s, r == nil)
