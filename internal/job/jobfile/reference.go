@@ -108,7 +108,7 @@ var taskVariables = []section{
 		{key: "VOLLEY_PART, VOLLEY_PARTS_DIR", doc: "map with results.writer: tasks: the Parquet file to which a task writes the rows of its shard, and the folder for the parts of a warm program."},
 		{key: "CUDA_VISIBLE_DEVICES, NVIDIA_VISIBLE_DEVICES", doc: "On nodes with GPUs: the UUIDs of the task's GPUs, unless the job sets them or has byNumber. A task without any has '' and 'void'."},
 		{key: "VOLLEY_GPU_SHARE, VOLLEY_GPU_MEMORY", doc: "gpu with a share: what the task has of each GPU, from 0 to 1 and in bytes."},
-		{key: "XLA_PYTHON_CLIENT_PREALLOCATE, TF_FORCE_GPU_ALLOW_GROWTH", doc: "gpu with a share or auto: false and true, so that JAX and TensorFlow take memory as they need it. Not set if the task has another variable for that library's memory."},
+		{key: "XLA_PYTHON_CLIENT_PREALLOCATE, TF_FORCE_GPU_ALLOW_GROWTH", doc: "gpu with a share or auto: false and true, so that JAX and TensorFlow take memory as they need it. Not set if another variable gives the size of that library's reservation."},
 		{key: "VOLLEY_CHECKPOINT_DIR, VOLLEY_REQUEUE", doc: "checkpoint: the directory that is saved; a file that the task creates to ask for its next attempt."},
 		{key: "VOLLEY_CHECKPOINT_RANKS", doc: "checkpoint with multiNode: a directory with what all ranks have saved, a folder for each."},
 		{key: "https_proxy, no_proxy, SSL_CERT_FILE, …", doc: "proxy: the worker's proxy, and the roots by which clients trust it. See docs/reference/rate-limits.md."},
