@@ -12,56 +12,87 @@ import (
 	"syscall"
 )
 
-// StopPlan is the order in which the processes of a task get SIGTERM, so that data loaders outlive their program.
+// StopPlan is the order in which the processes of a task get SIGTERM, so that what a program needs for its last save
+// outlives it.
 //
-// A trainer is a Python process that handles both SIGTERM and SIGCHLD, and has loaders. PyTorch's DataLoader installs
-// the handler of SIGCHLD, which raises an exception wherever the program is when a loader dies: also in its last save.
+// A trainer is a Python process that handles SIGTERM and has loaders, the workers of PyTorch's DataLoader. When one of
+// them dies, an exception is raised wherever the trainer is: also in its save.
 type StopPlan struct {
 	// First get the signal at once, and Last when the Trainers, which are among First, have ended.
 	First, Last, Trainers []Process
+	// Readers get it when the Writers, which handle it and whose output they read, have ended.
+	Readers, Writers []Process
 }
 
-// PlanStop returns nil for a task without a trainer, whose whole process group can have the signal. It reads command
-// lines, which blocks while the kernel keeps a process's memory locked.
+// PlanStop returns nil if the whole process group of a task can have the signal. It reads command lines, which blocks
+// while the kernel keeps a process's memory locked.
 func PlanStop(rootPID int) *StopPlan {
+	tree := scanMembers(rootPID)
+	for _, m := range tree {
+		m.readTraits()
+	}
+	tree.readPipes()
+	return tree.planStop(rootPID)
+}
+
+func scanMembers(rootPID int) memberTree {
 	table := Table{Dir: "/proc"}
 	tree := memberTree{}
 	for _, p := range table.Scan([]int{rootPID}) {
-		tree[p.PID] = readMember(*p)
+		tree[p.PID] = &member{Process: *p}
 	}
-	return tree.planStop(rootPID)
+	return tree
 }
 
 // member is a process of a task, with what decides when it gets the signal.
 type member struct {
 	Process
-	// program is the name of its file, and command its arguments with spaces between them.
-	program, command            string
-	handlesTerm, handlesSIGCHLD bool
+	// program is the name of its file, thread that of its first thread, and command its arguments with spaces between them.
+	program, thread, command string
+	handlers                 signalSet
+	// input is the pipe that is its standard input, or empty. outputs are the pipes that it can write to.
+	input   string
+	outputs []string
 }
 
-func readMember(p Process) *member {
-	dir := "/proc/" + strconv.Itoa(p.PID)
-	arguments, _ := os.ReadFile(dir + "/cmdline") // it may have ended
-	file, err := os.Readlink(dir + "/exe")        // unlike the arguments, it survives setproctitle
+func (m *member) dir() string { return "/proc/" + strconv.Itoa(m.PID) }
+
+// readTraits leaves empty what it cannot read: the process may have ended.
+func (m *member) readTraits() {
+	arguments, _ := os.ReadFile(m.dir() + "/cmdline")
+	thread, _ := os.ReadFile(m.dir() + "/comm")
+	file, err := os.Readlink(m.dir() + "/exe") // unlike the arguments, it survives setproctitle
 	if err != nil {
 		file, _, _ = strings.Cut(string(arguments), "\x00")
 	}
-	return &member{
-		Process: p, program: path.Base(file), command: string(bytes.ReplaceAll(arguments, []byte{0}, []byte{' '})),
-		handlesTerm: hasHandler(p.PID, syscall.SIGTERM), handlesSIGCHLD: hasHandler(p.PID, syscall.SIGCHLD),
-	}
+	m.program = path.Base(file)
+	m.thread = strings.TrimSpace(string(thread))
+	m.command = string(bytes.ReplaceAll(arguments, []byte{0}, []byte{' '}))
+	m.handlers = readHandlers(m.PID)
 }
+
+func (m *member) handlesTerm() bool { return m.handlers.has(syscall.SIGTERM) }
 
 func (m *member) isPython() bool { return strings.HasPrefix(m.program, "python") }
 
-// helperMarks are in the commands that multiprocessing and PyTorch start for a program.
-var helperMarks = []string{" from multiprocessing.", "/torch_shm_manager"}
+// isLoader knows a loader by its name or, in older releases of PyTorch, by its handlers. Reporters of crashes, such as
+// faulthandler and those of MPI, have the same handlers, but also one of SIGABRT or SIGILL.
+func (m *member) isLoader() bool {
+	has := m.handlers.has
+	handlesFaults := has(syscall.SIGSEGV) && has(syscall.SIGBUS) && has(syscall.SIGFPE)
+	reportsCrashes := has(syscall.SIGABRT) || has(syscall.SIGILL)
+	hasItsHandlers := m.handlesTerm() && handlesFaults && !reportsCrashes
+	return m.thread == "pt_data_worker" || (m.isPython() && hasItsHandlers)
+}
+
+// isForkServer reports whether m starts processes on behalf of its parent. They have the same command.
+func (m *member) isForkServer() bool {
+	return !m.isFork && strings.Contains(m.command, " from multiprocessing.forkserver")
+}
 
 // isHelperOf reports whether m is a part of its parent's program, and no program of its own.
 func (m *member) isHelperOf(parent *member) bool {
-	hasMark := slices.ContainsFunc(helperMarks, func(mark string) bool { return strings.Contains(m.command, mark) })
-	return parent.isPython() && (m.isFork || hasMark)
+	return parent.isPython() && (m.isFork || strings.Contains(m.command, " from multiprocessing."))
 }
 
 // memberTree has the members of a task by PID.
@@ -75,25 +106,37 @@ func (t memberTree) lineOf(m *member) (line []*member) {
 	return line
 }
 
-// trainerOf returns the trainer of which m is a loader, or the descendant of one; nil: none. A loader inherits the
-// handlers of its trainer, so the outermost counts.
-func (t memberTree) trainerOf(m *member) (trainer *member) {
+// trainerOf returns the trainer of which m is a loader, or the descendant of one; nil: none.
+func (t memberTree) trainerOf(m *member) *member {
 	line := t.lineOf(m)
-	for i, parent := range line[1:] {
-		if parent.handlesTerm && parent.handlesSIGCHLD && line[i].isHelperOf(parent) {
-			trainer = parent
+	for i := len(line) - 2; i >= 0; i-- { // from the outside, since the fork of a loader looks like one
+		owner := line[i+1]
+		if !line[i].isLoader() || !line[i].isHelperOf(owner) {
+			continue
 		}
+		if owner.isForkServer() {
+			owner = t[owner.Parent]
+		}
+		if owner == nil || !owner.handlesTerm() {
+			return nil
+		}
+		return owner
 	}
-	return trainer
+	return nil
+}
+
+// servesLoaders reports whether the loaders of a task would fail without m.
+func (m *member) servesLoaders() bool {
+	return m.isForkServer() || m.program == "torch_shm_manager"
 }
 
 // launchersOf returns the ancestors of a trainer that would disturb its save if they had the signal.
 func (t memberTree) launchersOf(trainer *member, taskGroup int) (launchers []*member) {
 	line := t.lineOf(trainer)
 	for i, ancestor := range line[1:] {
-		signalsWholeGroup := ancestor.handlesTerm && trainer.Group != taskGroup // torchrun, mpirun, timeout, and what tells them
+		signalsWholeGroup := ancestor.handlesTerm() && trainer.Group != taskGroup // torchrun, mpirun, timeout, and what tells them
 		repeatsSignal := ancestor.program == "uv"
-		interruptsByItsDeath := line[i].isHelperOf(ancestor) && !ancestor.handlesTerm // torch.multiprocessing.spawn
+		interruptsByItsDeath := line[i].isHelperOf(ancestor) && !ancestor.handlesTerm() // torch.multiprocessing.spawn
 		if signalsWholeGroup || repeatsSignal || interruptsByItsDeath {
 			launchers = append(launchers, ancestor)
 		}
@@ -111,8 +154,10 @@ func (t memberTree) planStop(taskGroup int) *StopPlan {
 			isLast[m.PID] = true
 		}
 	}
-	if len(isTrainer) == 0 {
-		return nil
+	for _, m := range t {
+		if m.servesLoaders() && (isTrainer[m.Parent] || isLast[m.Parent]) {
+			isLast[m.PID] = true
+		}
 	}
 	isLauncher := map[int]bool{}
 	for pid := range isTrainer {
@@ -128,17 +173,28 @@ func (t memberTree) planStop(taskGroup int) *StopPlan {
 			groups[m.Group] = true
 		}
 	}
+	isReader, writers := t.findReaders(func(m *member) bool { return groups[m.Group] && !isLast[m.PID] })
+	plan.Writers = writers
 	for _, m := range t {
 		switch {
 		case isLast[m.PID], isLauncher[m.PID]:
 			plan.Last = append(plan.Last, m.Process)
-		case groups[m.Group]:
+		case !groups[m.Group]:
+		case isReader[m.PID]:
+			plan.Readers = append(plan.Readers, m.Process)
+		default:
 			plan.First = append(plan.First, m.Process)
 		}
 	}
-	// Parents come first, so that no shell sees the end of its command and starts the next.
-	byDepth := func(a, b Process) int { return len(t.lineOf(t[a.PID])) - len(t.lineOf(t[b.PID])) }
-	slices.SortFunc(plan.First, byDepth)
-	slices.SortFunc(plan.Last, byDepth)
+	if len(plan.Last)+len(plan.Readers) == 0 {
+		return nil
+	}
+	t.sortParentsFirst(plan.First)
+	t.sortParentsFirst(plan.Last)
 	return &plan
+}
+
+// sortParentsFirst orders processes so that no shell sees the end of its command and starts the next.
+func (t memberTree) sortParentsFirst(processes []Process) {
+	slices.SortFunc(processes, func(a, b Process) int { return len(t.lineOf(t[a.PID])) - len(t.lineOf(t[b.PID])) })
 }

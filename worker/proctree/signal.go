@@ -28,13 +28,21 @@ func SignalHandlers(rootPID int, sig syscall.Signal) (signalled int) {
 	return signalled
 }
 
-func hasHandler(pid int, sig syscall.Signal) bool {
-	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
-	if err != nil {
-		return false
-	}
+func hasHandler(pid int, sig syscall.Signal) bool { return readHandlers(pid).has(sig) }
+
+// signalSet has bit n-1 for signal n.
+type signalSet uint64
+
+func (s signalSet) has(sig syscall.Signal) bool { return sig > 0 && s&(1<<(sig-1)) != 0 }
+
+// readHandlers returns the signals that a process handles: none if it has ended.
+func readHandlers(pid int) signalSet {
+	text, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
 	_, text, _ = bytes.Cut(text, []byte("\nSigCgt:"))
 	text, _, _ = bytes.Cut(text, []byte("\n"))
 	mask, err := strconv.ParseUint(string(bytes.TrimSpace(text)), 16, 64)
-	return err == nil && sig > 0 && mask&(1<<(sig-1)) != 0
+	if err != nil {
+		return 0
+	}
+	return signalSet(mask)
 }

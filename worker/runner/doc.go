@@ -54,7 +54,8 @@
 // after), so a recycled id is never hit.
 //
 // With Spec.SpareLoaders a goroutine sends SIGTERM to single processes, also outside the group, in the order of
-// proctree.StopPlan. Wait then also waits for the trainers of that plan, until the grace ends.
+// proctree.StopPlan. Wait then also waits for the trainers and writers of that plan, until the grace ends. A task that
+// is idle in the last third of its grace may be waiting for a spared process, so those get the signal then.
 //
 // A process that leaves its group, by setsid, is killed with the cgroup, where the task
 // has one, and on Linux as an orphan: see [KeepFirstThread]. Without both it survives

@@ -88,7 +88,7 @@ type Spec struct {
 	// StopSignal, if set, stops the task as `docker stop` does: it goes to the first process alone, in place of
 	// SIGTERM to all, and the others are killed when that one has ended.
 	StopSignal syscall.Signal
-	// SpareLoaders keeps SIGTERM from a program's data loaders until the program has ended: see proctree.StopPlan.
+	// SpareLoaders keeps SIGTERM from a program's data loaders and readers until it has ended: see proctree.StopPlan.
 	SpareLoaders bool
 	// Host announces Runner.RunBeside for this task. It then gets a cgroup, if any is available, even
 	// without limits.

@@ -182,7 +182,7 @@ var jobFields = []field[jobSpec]{
 	},
 	{
 		key: "spareLoaders", typ: "true | false", def: "false", example: "spareLoaders: true",
-		doc:  "If a program handles SIGTERM, the workers of its PyTorch `DataLoader` get the signal only when it has ended, so that their death cannot interrupt its save. Linux only.",
+		doc:  "If a program handles SIGTERM, the workers of its PyTorch `DataLoader` and the readers of its output, such as `tee`, get the signal only when it has ended, so that their death cannot interrupt its save. They also get it if the task is idle in the last third of its `grace`. Linux only.",
 		read: func(d *decoder, n *node, path string, s jobSpec) { s.SpareLoaders = d.boolean(n, path) },
 	},
 	{
