@@ -65,11 +65,15 @@ scenario_memory_in_pane() {
 	contains 'the pane' "$out" 'the pane is active'
 }
 
-# The machine runs out of memory, and the tasks have no limit.
+# The machine runs out of memory, and the tasks have no limit. Such tasks leave the pane only when they have run for a second.
 scenario_oom_in_pane() {
 	install -m 666 /dev/null victim
 	put ann project/task.sh <<-'SCRIPT'
-		[ "$VOLLEY_INDEX" = 0 ] || exec sh -c 'sleep 1; echo $$ >/srv/victim; exec sleep 1000'
+		[ "$VOLLEY_INDEX" = 0 ] || {
+			while grep -q pane.scope /proc/$$/cgroup; do sleep 0.2; done
+			echo $$ >/srv/victim
+			exec sleep 1000
+		}
 		until [ -s /srv/victim ]; do sleep 0.2; done
 		while [ -e "/proc/$(cat /srv/victim)" ]; do sleep 0.2; done
 	SCRIPT
