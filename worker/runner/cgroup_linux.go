@@ -41,7 +41,7 @@ func findCgroups(id string, companions []int, log *slog.Logger) (cgroups, error)
 	}
 	mounts := parseCgroupMounts(mountinfo, self)
 	// Alone in such a scope it could make cgroups there, but the first task at its limit would end all.
-	if systemd.IsInFragileScope() && hasOnlyOurs(mounts.v2, companions) {
+	if hasOnlyOurs(mounts.v2, companions) && systemd.IsInFragileScope(context.Background()) {
 		if scope, err := systemd.LeaveLogin(context.Background()); err == nil {
 			mounts.v2 = scope
 		}
@@ -51,7 +51,7 @@ func findCgroups(id string, companions []int, log *slog.Logger) (cgroups, error)
 
 func hasOnlyOurs(cgroupDir string, companions []int) bool {
 	isOthers := func(pid int) bool { return pid != os.Getpid() && !slices.Contains(companions, pid) }
-	return !slices.ContainsFunc(listProcs(kernelFiles{}, cgroupDir), isOthers)
+	return cgroupDir != "" && !slices.ContainsFunc(listProcs(kernelFiles{}, cgroupDir), isOthers)
 }
 
 // findLoginCgroups moves this process to a scope of its user's systemd, and makes cgroups there.

@@ -3,6 +3,7 @@
 package runner
 
 import (
+	"context"
 	"log/slog"
 	"sync"
 
@@ -46,9 +47,11 @@ func (l *loginScope) leaveTerminal() {
 		return
 	}
 	l.askTerminal.Do(func() {
-		if systemd.IsInFragileScope() {
-			l.leaving.Go(func() { l.cgroups() })
-		}
+		l.leaving.Go(func() {
+			if systemd.IsInFragileScope(context.Background()) {
+				l.cgroups()
+			}
+		})
 	})
 }
 

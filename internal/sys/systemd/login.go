@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/godbus/dbus/v5"
 )
 
 const (
@@ -59,6 +59,9 @@ func (p place) userSlice() string { return fmt.Sprintf("/user.slice/user-%d.slic
 func (p place) userManager() string { return fmt.Sprintf("%s/user@%d.service", p.userSlice(), p.uid) }
 
 func (p place) dir(cgroup string) string { return filepath.Join(p.root, "sys/fs/cgroup", cgroup) }
+
+// unitName is for a process in a unit's own cgroup, whose name systemd may have begun with "_".
+func (p place) unitName() string { return strings.TrimPrefix(path.Base(p.cgroup), "_") }
 
 // readWords takes a file that cannot be read for empty.
 func (p place) readWords(cgroup, file string) []string {
@@ -105,13 +108,27 @@ func (p place) checkMayLeave() error {
 
 // IsInFragileScope reports whether this process is in a scope that systemd stops when the kernel kills one of its processes for
 // memory. From version 253 on, that is the default for a scope of the user's manager, unless it is delegated (OOMPolicy= in systemd.scope(5)).
-func IsInFragileScope() bool {
+// In a scope of that manager it blocks until the manager has answered.
+func IsInFragileScope(ctx context.Context) bool {
 	p := findPlace("/")
 	if p.kind() != inTerminal {
 		return false
 	}
-	_, notDelegated := unix.Getxattr(p.dir(p.cgroup), "user.delegate", nil)
-	return notDelegated != nil
+	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
+	defer cancel()
+	m, err := dialManager(ctx, userSocket(p.root, strconv.Itoa(p.uid)))
+	if err != nil {
+		return false
+	}
+	defer m.close()
+	var unit dbus.ObjectPath
+	if m.call(ctx, &unit, "GetUnit", p.unitName()) != nil {
+		return false
+	}
+	var policy string
+	// An older manager lacks the property.
+	err = m.callObject(ctx, &policy, unit, "org.freedesktop.DBus.Properties.Get", busName+".Scope", "OOMPolicy")
+	return err == nil && policy != "continue"
 }
 
 // IsInLoginScope reports whether LeaveLogin has moved this process, or the one that has started it.
@@ -192,7 +209,7 @@ func startLoginScope(ctx context.Context, from place) error {
 	name := fmt.Sprintf("%s%d-%d.scope", loginScopePrefix, os.Getpid(), time.Now().Unix())
 	var properties []property
 	if from.kind() == inTerminal { // whoever stops that unit still stops this process
-		properties = append(properties, newProperty("PartOf", []string{strings.TrimPrefix(path.Base(from.cgroup), "_")}))
+		properties = append(properties, newProperty("PartOf", []string{from.unitName()}))
 	}
 	return m.startOwnScope(ctx, name, "Volley and its tasks", properties...)
 }
