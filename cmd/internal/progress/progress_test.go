@@ -4,6 +4,7 @@ package progress
 
 import (
 	"bytes"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -204,6 +205,31 @@ func TestInterruptions(t *testing.T) {
 	} {
 		if got := Interruptions(&volleyv1.Job{Interruptions: n, TaskMs: 12_000_000}); got != want {
 			t.Errorf("%v: %q, want %q", n, got, want)
+		}
+	}
+}
+
+func TestSummaryHasTaskTimeWheneverATaskRan(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name             string
+		attempts, reused uint64
+		want             string
+	}{
+		{name: "below a millisecond", attempts: 1, want: "  task time 0s\n"},
+		{name: "repeated", attempts: 2, want: "  task time 0s, 1 attempt repeated\n"},
+		{name: "only reused", reused: 1},
+	} {
+		job := &volleyv1.Job{
+			State: volleyv1.JobState_JOB_STATE_SUCCEEDED, Size: 1, FinishedAttempts: c.attempts,
+			Counts: &volleyv1.Counts{Succeeded: 1, Skipped: c.reused},
+		}
+		var b strings.Builder
+		if err := Summary(&b, Report{Job: job, Noun: "task"}); err != nil {
+			t.Fatal(err)
+		}
+		if got := regexp.MustCompile(`  task time.*\n`).FindString(b.String()); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 	}
 }

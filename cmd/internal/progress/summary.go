@@ -123,7 +123,7 @@ func Summary(w io.Writer, r Report) error {
 	if text := Nodes(j); text != "" {
 		fmt.Fprintf(&b, "  %s\n", text)
 	}
-	if j.TaskMs > 0 {
+	if j.TaskMs > 0 || j.FinishedAttempts > 0 { // attempts can take less than a millisecond together
 		fmt.Fprintf(&b, "  task time %s", render.Duration(time.Duration(j.TaskMs)*time.Millisecond))
 		if retried := int64(j.FinishedAttempts) - int64(executed(c)); retried > 0 {
 			fmt.Fprintf(&b, ", %s", render.Plural(retried, "attempt")+" repeated")
