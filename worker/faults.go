@@ -17,6 +17,10 @@ import (
 // answers for failures with the same reason.
 const trialInterval = 2 * time.Second
 
+// lastExcusedAttempt is the last attempt of a task that a failed health check makes free. The task may be what breaks the check,
+// and must not go through the whole cluster, or for ever round one node that recovers.
+const lastExcusedAttempt = 5
+
 // nodeFaults closes the node while something is wrong with it: the worker asks for no work, hands back what has not started,
 // and lets running tasks go on. Its fields are guarded by the state lock.
 type nodeFaults struct {
@@ -101,7 +105,9 @@ func (b *blameFinder) examine(s *slot, runner *executor.Slot, r *Result) {
 		return
 	}
 	if fault := recheckHealth(s); fault != "" {
-		r.BlameNode(fault)
+		if s.task.Attempt <= lastExcusedAttempt {
+			r.BlameNode(fault)
+		}
 		forgetFailedPreparation(s)
 		return
 	}

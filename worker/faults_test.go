@@ -4,6 +4,7 @@ package worker
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -132,10 +133,22 @@ func TestNoTaskStartsBeforeTheFirstHealthCheck(t *testing.T) {
 
 func TestFailedTaskRunsTheHealthCheck(t *testing.T) {
 	t.Parallel()
-	x := &site{t: t, c: newCoordinator(t), dir: t.TempDir(), led: newLedger(t)}
-	broken := filepath.Join(t.TempDir(), "broken")
-	x.r = x.c.start(Config{DataDir: x.dir, Capacity: cpus(1), HealthCheck: "test ! -e " + broken})
-	x.s = x.c.welcomed()
-	lease := x.grant(&volleyv1.JobSpec{Run: "touch " + broken + "; false"}, 1, 3)
-	x.s.collect(x.led, true, "the two other tasks", func() bool { return size(x.led.returned, lease) == 2 })
+	for attempt, want := range map[uint32]volleyv1.Outcome{
+		1:                      volleyv1.Outcome_OUTCOME_KILLED,
+		lastExcusedAttempt:     volleyv1.Outcome_OUTCOME_KILLED,
+		lastExcusedAttempt + 1: volleyv1.Outcome_OUTCOME_FAILED,
+	} {
+		t.Run(fmt.Sprint("attempt ", attempt), func(t *testing.T) {
+			t.Parallel()
+			x := &site{t: t, c: newCoordinator(t), dir: t.TempDir(), led: newLedger(t)}
+			broken := filepath.Join(t.TempDir(), "broken")
+			x.r = x.c.start(Config{DataDir: x.dir, Capacity: cpus(1), HealthCheck: "test ! -e " + broken})
+			x.s = x.c.welcomed()
+			lease := x.grant(&volleyv1.JobSpec{Run: "touch " + broken + "; false"}, attempt, 3)
+			x.s.collect(x.led, true, "all tasks", func() bool { return x.led.finished(lease) == 1 && size(x.led.returned, lease) == 2 })
+			if r := x.led.results[lease][0]; r.outcome != want {
+				t.Errorf("got %+v, want %v", r, want)
+			}
+		})
+	}
 }
