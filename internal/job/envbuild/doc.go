@@ -32,6 +32,7 @@
 // file.
 //
 // Unless a setting names an index, builds of PyTorch such as +cu126 come from download.pytorch.org. A fitting build is
-// also looked for beside an index whose address ends like /cpu or /cu130, and last on PyPI. The node's own Python, and an
-// environment that the job makes itself, are never changed.
+// also looked for beside an index whose address ends like /cpu or /cu130, and last on PyPI. Only the user's own indexes are
+// asked for builds that PyTorch has not published. The node's own Python, and an environment that the job makes itself,
+// are never changed.
 package envbuild

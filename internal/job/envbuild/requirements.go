@@ -28,11 +28,16 @@ func buildRequirements(requirements []string, failure error) []string {
 	return append(slices.DeleteFunc(slices.Clone(requirements), func(line string) bool { return !indexOptionRE.MatchString(line) }), requirements[i], "setuptools", "wheel")
 }
 
+// namesIndex reports whether the user has said where packages come from.
+func namesIndex(requirements []string, settings pyenv.Settings) bool {
+	return settings["PIP_INDEX_URL"]+settings["PIP_EXTRA_INDEX_URL"]+settings["PIP_FIND_LINKS"] != "" || settings.IsOn("PIP_NO_INDEX") ||
+		slices.ContainsFunc(requirements, indexOptionRE.MatchString)
+}
+
 // withTorchLinks adds the pages of PyTorch's builds such as +cu126, which PyPI does not have. pip does not record the index
 // that they came from. A user who names any index gets no other.
 func withTorchLinks(requirements []string, settings pyenv.Settings) []string {
-	if settings["PIP_INDEX_URL"]+settings["PIP_EXTRA_INDEX_URL"]+settings["PIP_FIND_LINKS"] != "" || settings.IsOn("PIP_NO_INDEX") ||
-		slices.ContainsFunc(requirements, indexOptionRE.MatchString) {
+	if namesIndex(requirements, settings) {
 		return requirements
 	}
 	var links []string

@@ -46,10 +46,13 @@ func provideFittingTorch(ctx context.Context, r Request, release *torchRelease) 
 	if r.Driver.CUDA == 0 {
 		r.Driver.CUDA = AskNvidiaSMI(ctx, r.Env)
 	}
-	if r.Driver.CUDA == 0 || release.fits(r.Driver) || len(gpulib.ListTorchBuilds(r.Driver, release.number)) == 0 {
+	if r.Driver.CUDA == 0 || release.fits(r.Driver) {
 		return nil
 	}
 	r.torch = release
+	if len(listTorchBuildsToSeek(newBuilder(ctx, &r, want.GetRecipe(), settings, ""))) == 0 {
+		return nil
+	}
 	// An empty entry remembers a failure until the end of a period.
 	markerKey := func(period time.Duration) string {
 		return cacheKey(want.GetRecipe(), r.Settings, fmt.Sprint(r.Driver, period, time.Now().Truncate(period).Unix())) + "-unfit"
@@ -117,7 +120,7 @@ func installBestTorchBuild(ctx context.Context, b *builder) error {
 		defer func() { b.Progress = progress }()
 	}
 	var trouble error // the first that is no plain lack
-	for _, cuda := range gpulib.ListTorchBuilds(b.Driver, b.torch.number) {
+	for _, cuda := range listTorchBuildsToSeek(b) {
 		err := install(torchRequirements(b.torch, cuda.TorchTag(), options, b.pipSettings()))
 		if err == nil || ctx.Err() != nil {
 			return err
@@ -139,6 +142,15 @@ func installBestTorchBuild(ctx context.Context, b *builder) error {
 		}
 	}
 	return fmt.Errorf("no build of %s for CUDA %s: %w", strings.Join(b.torch.versions, " and "), b.Driver.CUDA, cmp.Or(trouble, errNoSuchBuild))
+}
+
+// listTorchBuildsToSeek returns the builds that fit the node and that its indexes may have, best first. PyTorch's index
+// has those of its matrix. The user's own may have any, since people compile the builds that PyTorch has dropped.
+func listTorchBuildsToSeek(b *builder) []gpulib.CUDA {
+	if namesIndex(b.lists.GetRequirements(), b.pipSettings()) {
+		return gpulib.ListPossibleTorchBuilds(b.Driver, b.torch.number)
+	}
+	return gpulib.ListTorchBuilds(b.Driver, b.torch.number)
 }
 
 // isPlainLack reports whether an installer has reached its indexes, and found no such version.

@@ -108,8 +108,8 @@ func TestTorchOfPyPIOnlyIfItFits(t *testing.T) {
 	publishTorch(m, "wheels", "", "'12.8'")
 	m.wantOutput(provideForDriver(m, gpuJob, 12040), showBuilds, "2.9.0 0.24.0")
 
-	// That build lacks Pascal, and the indexes have no other. No build of this release is for CUDA 11.
-	for driver, want := range map[gpulib.Driver]int{{CUDA: 12040, Capability: 61}: 1, {CUDA: 11080}: 0} {
+	// That build lacks Pascal, and the indexes have no other. No build of any release is sought for CUDA 10.
+	for driver, want := range map[gpulib.Driver]int{{CUDA: 12040, Capability: 61}: 1, {CUDA: 10020}: 0} {
 		searches := 0
 		for range 2 {
 			r := m.request(gpuJob)
@@ -124,6 +124,36 @@ func TestTorchOfPyPIOnlyIfItFits(t *testing.T) {
 		}
 		if searches != want {
 			t.Errorf("%v: %d searches, want %d", driver, searches, want)
+		}
+	}
+}
+
+//test:system
+func TestTorchBuildThatPyTorchHasNotPublished(t *testing.T) {
+	m := newLaptopWithTorch(t)
+	m.giveNodeUv()
+	publishTorch(m, "wheels", "+cu118", "'11.8'")
+	m.wantOutput(provideForDriver(m, gpuJob, 11080), showBuilds, "2.9.0+cu118 0.24.0+cu118")
+}
+
+func TestOnlyOwnIndexesAreAskedForUnpublishedBuilds(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		line     string
+		settings pyenv.Settings
+		want     bool
+	}{
+		{line: "torch"},
+		{line: "--find-links wheels", want: true},
+		{line: "torch", settings: pyenv.Settings{"UV_INDEX": "https://index.invalid/simple"}, want: true},
+	} {
+		b := &builder{
+			Request:  &Request{Driver: gpulib.Driver{CUDA: 12080}, HasOtherUser: true, torch: &torchRelease{number: 216}},
+			lists:    &volleyv1.PackageLists{Requirements: []string{c.line}},
+			settings: c.settings,
+		}
+		if got := listTorchBuildsToSeek(b); (len(got) > 0) != c.want {
+			t.Errorf("%+v: got %v", c, got)
 		}
 	}
 }

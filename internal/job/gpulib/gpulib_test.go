@@ -35,6 +35,22 @@ func TestListTorchBuilds(t *testing.T) {
 	}
 }
 
+func TestListPossibleTorchBuilds(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		driver        Driver
+		version, want string
+	}{
+		{Driver{12040, 80}, "2.16.0", "[12.4 12.1 11.8 11.7 12.6 12.8 12.9]"},
+		{Driver{13000, 70}, "2.11.0", "[12.6 12.4 12.1 11.8 11.7]"}, // its cu128 and cu129 lack Volta
+		{Driver{10020, 0}, "2.9.0", "[]"},
+	} {
+		if got := fmt.Sprint(ListPossibleTorchBuilds(c.driver, ParseTorchRelease(c.version))); got != c.want {
+			t.Errorf("%v: got %s", c, got)
+		}
+	}
+}
+
 func TestTorchObstacleNamesWhatFits(t *testing.T) {
 	t.Parallel()
 	const orDriver13 = ", or a driver for CUDA 13 (580 or later)"

@@ -101,6 +101,12 @@ func ListTorchBuilds(d Driver, release TorchRelease) []CUDA {
 	return builds
 }
 
+// ListPossibleTorchBuilds is [ListTorchBuilds] with the builds that PyTorch has not published for the release.
+func ListPossibleTorchBuilds(d Driver, release TorchRelease) []CUDA {
+	const anyRelease TorchRelease = 0
+	return slices.DeleteFunc(ListTorchBuilds(d, anyRelease), func(cuda CUDA) bool { return !CanRunTorch(d, release, cuda) })
+}
+
 // AdviseOnTorch says what to install in place of a release that has no build for the GPUs: the nearest releases that
 // have one, or a driver.
 func AdviseOnTorch(d Driver, release TorchRelease) string {
