@@ -63,7 +63,7 @@ func footprintOf(spec *volleyv1.JobSpec) *footprint {
 	return f
 }
 
-func (f *footprint) key() string { return fmt.Sprint(*f) }
+func (f *footprint) placeKey() string { return fmt.Sprint(*f) }
 
 // findLastNeeded puts the job on the workers in their order, as if they were idle. It returns the last one that this
 // takes, or nil if they do not hold the job.

@@ -112,7 +112,7 @@ func (p *Place) requireAccount(account string, spec *volleyv1.JobSpec) {
 	if account != "" {
 		p.unixAccount = account
 		p.footprint = footprintOf(spec)
-		p.key = "account " + account + "\x00" + p.footprint.key() + "\x00" + p.key // first, where no label can pose as it
+		p.key = "account " + account + "\x00" + p.footprint.placeKey() + "\x00" + p.key // first, where no label can pose as it
 	}
 }
 

@@ -55,13 +55,13 @@ type member struct {
 	outputs []string
 }
 
-func (m *member) dir() string { return "/proc/" + strconv.Itoa(m.PID) }
+func (m *member) procDir() string { return "/proc/" + strconv.Itoa(m.PID) }
 
 // readTraits leaves empty what it cannot read: the process may have ended.
 func (m *member) readTraits() {
-	arguments, _ := os.ReadFile(m.dir() + "/cmdline")
-	thread, _ := os.ReadFile(m.dir() + "/comm")
-	file, err := os.Readlink(m.dir() + "/exe") // unlike the arguments, it survives setproctitle
+	arguments, _ := os.ReadFile(m.procDir() + "/cmdline")
+	thread, _ := os.ReadFile(m.procDir() + "/comm")
+	file, err := os.Readlink(m.procDir() + "/exe") // unlike the arguments, it survives setproctitle
 	if err != nil {
 		file, _, _ = strings.Cut(string(arguments), "\x00")
 	}

@@ -18,7 +18,7 @@ func (t memberTree) readPipes() {
 	}
 	isInput := map[string]bool{}
 	for _, m := range t {
-		m.input = pipeAt(m.dir() + "/fd/0")
+		m.input = pipeAt(m.procDir() + "/fd/0")
 		if m.input != "" {
 			isInput[m.input] = true
 		}
@@ -27,9 +27,9 @@ func (t memberTree) readPipes() {
 		return
 	}
 	for _, m := range t {
-		entries, _ := os.ReadDir(m.dir() + "/fd") // it may have ended
+		entries, _ := os.ReadDir(m.procDir() + "/fd") // it may have ended
 		for _, entry := range entries {
-			pipe := pipeAt(m.dir() + "/fd/" + entry.Name())
+			pipe := pipeAt(m.procDir() + "/fd/" + entry.Name())
 			if !isInput[pipe] {
 				continue
 			}

@@ -54,7 +54,7 @@ func (c *Checker) Run(ctx context.Context, report func(fault string)) {
 		go func() { verdict <- c.check(limited) }()
 		awaitVerdict(ctx, limited, verdict, func(fault string) {
 			report(fault)
-			c.answer(asking, fault)
+			c.sendVerdict(asking, fault)
 		})
 		cancel()
 		select {
@@ -99,7 +99,7 @@ func (c *Checker) takeWaiting() []chan string {
 	return taken
 }
 
-func (c *Checker) answer(asking []chan string, fault string) {
+func (c *Checker) sendVerdict(asking []chan string, fault string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.fault = fault
@@ -137,13 +137,13 @@ func runOnce(ctx context.Context, command string) string {
 	if err != nil {
 		return "its health check cannot start: " + err.Error()
 	}
-	defer g.end()
+	defer g.killAndReap()
 	var output tail
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", command)
 	cmd.Stdout = &output
 	cmd.Stderr = &output
 	cmd.SysProcAttr = g.membership()
-	cmd.Cancel = g.kill
+	cmd.Cancel = g.killMembers
 	cmd.WaitDelay = killTime // for children that keep the pipe open
 	if err := cmd.Start(); err != nil {
 		return "its health check cannot start: " + err.Error()
@@ -171,7 +171,7 @@ type group struct {
 }
 
 func startGroup() (*group, error) {
-	leader := exec.Command("/bin/sh", "-c", "read -r line; kill -9 0") //nolint:noctx // group.end ends it
+	leader := exec.Command("/bin/sh", "-c", "read -r line; kill -9 0") //nolint:noctx // group.killAndReap ends it
 	leader.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	lifeline, err := leader.StdinPipe()
 	if err != nil {
@@ -184,10 +184,10 @@ func (g *group) membership() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pgid: g.leader.Process.Pid}
 }
 
-func (g *group) kill() error { return syscall.Kill(-g.leader.Process.Pid, syscall.SIGKILL) }
+func (g *group) killMembers() error { return syscall.Kill(-g.leader.Process.Pid, syscall.SIGKILL) }
 
-func (g *group) end() {
-	_ = g.kill()        // the check may have killed all
+func (g *group) killAndReap() {
+	_ = g.killMembers() // the check may have killed all
 	_ = g.leader.Wait() // it says "killed"
 }
 

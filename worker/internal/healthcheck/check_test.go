@@ -35,7 +35,7 @@ func TestChildrenOfACheckEndWithTheWorker(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer g.end()
+	defer g.killAndReap()
 	check := exec.CommandContext(t.Context(), "/bin/sh", "-c", "sleep 1000 & echo; wait")
 	check.SysProcAttr = g.membership()
 	output, err := check.StdoutPipe()
