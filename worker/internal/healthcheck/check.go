@@ -12,6 +12,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/volley-batch/volley/internal/text"
 )
 
 const (
@@ -138,7 +140,7 @@ func runOnce(ctx context.Context, command string) string {
 		return "its health check cannot start: " + err.Error()
 	}
 	defer g.killAndReap()
-	var output tail
+	output := text.TailBuffer{MaxBytes: 16 * maxOutputBytes} // much of it may be blank
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", command)
 	cmd.Stdout = &output
 	cmd.Stderr = &output
@@ -152,7 +154,7 @@ func runOnce(ctx context.Context, command string) string {
 	if cmd.ProcessState != nil && cmd.ProcessState.Success() {
 		return ""
 	}
-	words := strings.ToValidUTF8(strings.Join(strings.Fields(string(output.kept)), " "), "\uFFFD")
+	words := strings.ToValidUTF8(strings.Join(strings.Fields(string(output.Tail)), " "), "\uFFFD")
 	if len(words) > maxOutputBytes { // a long check names its error last
 		words = "…" + strings.ToValidUTF8(words[len(words)-maxOutputBytes+len("…"):], "")
 	}
@@ -189,14 +191,4 @@ func (g *group) killMembers() error { return syscall.Kill(-g.leader.Process.Pid,
 func (g *group) killAndReap() {
 	_ = g.killMembers() // the check may have killed all
 	_ = g.leader.Wait() // it says "killed"
-}
-
-// tail keeps the end of what is written to it.
-type tail struct{ kept []byte }
-
-func (t *tail) Write(p []byte) (int, error) {
-	const most = 16 * maxOutputBytes // much of it may be blank
-	t.kept = append(t.kept, p...)
-	t.kept = t.kept[max(len(t.kept)-most, 0):]
-	return len(p), nil
 }

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/volley-batch/volley/internal/text"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -37,7 +38,7 @@ func newCommandSender(c *volleyv1.CommandChannel) (sender, error) {
 }
 
 func (s commandSender) send(ctx context.Context, m *message) error {
-	var stderr tailBuffer
+	stderr := text.TailBuffer{MaxBytes: maxQuotedBytes}
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", s.shellLine)
 	cmd.Env, cmd.Stdin, cmd.Stderr = commandEnvironment(m), strings.NewReader(m.body), &stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -47,7 +48,7 @@ func (s commandSender) send(ctx context.Context, m *message) error {
 	if err == nil || errors.Is(err, exec.ErrWaitDelay) {
 		return nil
 	}
-	return errors.New(appendDetail("the command has failed: "+err.Error(), stderr.lastLine()))
+	return errors.New(appendDetail("the command has failed: "+err.Error(), lastLineOf(stderr.Tail)))
 }
 
 func commandEnvironment(m *message) []string {
@@ -58,16 +59,7 @@ func commandEnvironment(m *message) []string {
 	return append(env, "VOLLEY_MESSAGE_ID="+m.id, "VOLLEY_MESSAGE_TYPE="+m.eventType, "VOLLEY_SUBJECT="+m.subject, "VOLLEY_TEXT="+m.text)
 }
 
-// tailBuffer keeps the last maxQuotedBytes that were written to it.
-type tailBuffer struct{ tail []byte }
-
-func (b *tailBuffer) Write(p []byte) (int, error) {
-	b.tail = append(b.tail, p...)
-	b.tail = slices.Delete(b.tail, 0, max(len(b.tail)-maxQuotedBytes, 0))
-	return len(p), nil
-}
-
-func (b *tailBuffer) lastLine() string {
-	tail := bytes.TrimSpace(b.tail)
+func lastLineOf(output []byte) string {
+	tail := bytes.TrimSpace(output)
 	return string(tail[bytes.LastIndexByte(tail, '\n')+1:])
 }
