@@ -44,6 +44,10 @@ func onlyZombies(int) bool { return false }
 // othersRun cannot be determined here, so a script's children get no grace period of their own.
 func othersRun(int) bool { return false }
 
+func forkWithRlimit(string, []string, *syscall.ProcAttr, int64) (int, error) {
+	return 0, errors.ErrUnsupported
+}
+
 func awaitExitOfOther(int) error { return errors.ErrUnsupported }
 
 func findCgroups(string, []int, *slog.Logger) (cgroups, error) {

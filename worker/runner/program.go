@@ -37,7 +37,7 @@ type Program struct {
 	Path string
 	Args []string
 	Attr *syscall.ProcAttr
-	// Deprecated: DataLimit has no effect, since address space is never the limit of memory.
+	// DataLimit is its RLIMIT_DATA in bytes; 0: inherited. A Runner sets none, since that also counts mapped files and stacks.
 	DataLimit int64
 	// Beside is the pid of the task whose files it shares; 0: it is a task itself.
 	Beside int
@@ -74,7 +74,12 @@ func (p *Program) Start(look *Lookup) (pid int, err error) {
 		}
 	}
 	p.Found = path
-	if pid, err = forkExec(path, p.Args, p.Attr); err != nil {
+	if p.DataLimit > 0 {
+		pid, err = forkWithRlimit(path, p.Args, p.Attr, p.DataLimit)
+	} else {
+		pid, err = forkExec(path, p.Args, p.Attr)
+	}
+	if err != nil {
 		return 0, startError(&Spec{Path: path, Dir: p.Attr.Dir, Container: &Container{}}, err)
 	}
 	return pid, nil

@@ -122,6 +122,7 @@ func (h *helper) start(plan *imagePlan, paths *taskPaths, p *runner.Program) (in
 		return 0, err
 	}
 	request.Path, request.Dir, request.Args, request.Env = p.Path, p.Attr.Dir, p.Args, p.Attr.Env
+	request.DataLimit = p.DataLimit
 	request.Beside = p.Beside
 	fds := []int{int(p.Attr.Files[0]), int(p.Attr.Files[1]), int(p.Attr.Files[2])}
 	if p.Attr.Sys.UseCgroupFD {

@@ -35,6 +35,7 @@ type helperRequest struct {
 	Paths     taskPaths
 	Path, Dir string // without a Path the layout is only built
 	Args, Env []string
+	DataLimit int64
 	Beside    int
 }
 

@@ -158,7 +158,7 @@ func (s *helperServer) handle(r *helperRequest, reply *helperReply) (err error) 
 	if r.Beside != 0 {
 		runner.TakeTerminal(attr)
 	}
-	p := &runner.Program{Path: r.Path, Args: r.Args, Attr: attr, Beside: r.Beside}
+	p := &runner.Program{Path: r.Path, Args: r.Args, Attr: attr, DataLimit: r.DataLimit, Beside: r.Beside}
 	reply.PID, err = s.layouts.start(s.plan, &r.Paths, p)
 	reply.Found = p.Found
 	return err
