@@ -65,7 +65,7 @@ func (c *gossips) must(args ...string) string {
 	c.t.Helper()
 	out, errs, code := c.run(nil, args...)
 	if code != 0 {
-		c.t.Fatalf("volley %s: exit %d\n%s", strings.Join(args, " "), code, errs)
+		c.t.Fatalf("volley %s: exit %d\n%s%s", strings.Join(args, " "), code, out, errs)
 	}
 	return out
 }
