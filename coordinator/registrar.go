@@ -13,7 +13,6 @@ import (
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/pki"
-	"github.com/volley-batch/volley/internal/sys/clock"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -38,13 +37,18 @@ const registerInterval = 2 * time.Second
 func (cr *certRegistrar) run(ctx context.Context) {
 	dir, _ := cr.tls.(*pki.Dir)
 	told := ""
+	firstElection := cr.engine.Leads() // a new cluster lists its founders as soon as it can
 	for {
 		if err := cr.registerMissing(ctx, dir); err != nil && ctx.Err() == nil && told != err.Error() {
 			told = err.Error()
 			cr.log.Warn("this coordinator's certificate is not registered yet; retrying", "error", err)
 		}
-		if clock.Sleep(ctx, registerInterval) != nil {
+		select {
+		case <-ctx.Done():
 			return
+		case <-firstElection:
+			firstElection = nil
+		case <-time.After(registerInterval):
 		}
 	}
 }

@@ -395,6 +395,7 @@ func (s *Server) healthSources() api.HealthSources {
 	}
 	if s.cfg.CA != nil && s.cfg.Cluster != nil { // only a cluster records its first admin
 		sources.AuthorityEnds = s.cfg.CA.Certificate().NotAfter
+		sources.Founders = s.cfg.Cluster.Founders
 	}
 	return sources
 }

@@ -28,6 +28,8 @@ type HealthSources struct {
 	Coordinators func(context.Context) []*volleyv1.Coordinator
 	// AuthorityEnds is when the certificate of the cluster's authority expires.
 	AuthorityEnds time.Time
+	// Founders are the certificates that the cluster was created with. The state lists them only a moment after the first election.
+	Founders []pki.Identity
 }
 
 // problemService gathers the facts for the rules of package health, anew for each call.
@@ -60,7 +62,7 @@ func (s *problemService) readFacts(ctx context.Context) (_ *health.Facts, busy t
 	if err := s.engine.View(ctx, func(st *state.State) {
 		begin := time.Now()
 		workers = s.addNodeFacts(f, st)
-		addCertificateFacts(f, st.Access())
+		addCertificateFacts(f, st.Access(), s.sources.Founders)
 		addWorkFacts(f, st)
 		for _, l := range st.Limits().All() {
 			limits = append(limits, l.Limit)
@@ -119,9 +121,9 @@ func needsRepair(d state.Device) bool {
 	return !d.Cordoned && d.State() != volleyv1.DeviceState_DEVICE_STATE_READY
 }
 
-func addCertificateFacts(f *health.Facts, access *state.Access) {
+func addCertificateFacts(f *health.Facts, access *state.Access, founders []pki.Identity) {
 	ofWorkers := map[string]health.Validity{}
-	for _, id := range access.Identities() {
+	for _, id := range slices.Concat(access.Identities(), findUnlisted(access, founders)) {
 		validity := health.Validity{Issued: id.Issued, Ends: id.Expires}
 		switch {
 		case id.Issued <= id.Revoked || access.SerialRevoked(id.Serial):
@@ -134,6 +136,17 @@ func addCertificateFacts(f *health.Facts, access *state.Access) {
 	for i, n := range f.Nodes {
 		f.Nodes[i].Certificate = ofWorkers[n.GetName()]
 	}
+}
+
+// findUnlisted returns the certificates whose holders the state does not know, in the form in which it would list them.
+func findUnlisted(access *state.Access, certificates []pki.Identity) (unlisted []*state.Identity) {
+	for _, c := range certificates {
+		name := state.IdentityName{Role: string(c.Role), Name: c.Name}
+		if access.Identity(name) == nil {
+			unlisted = append(unlisted, &state.Identity{IdentityName: name, Serial: c.Serial, Issued: c.Issued.UnixMilli(), Expires: c.NotAfter.UnixMilli()})
+		}
+	}
+	return unlisted
 }
 
 func addWorkFacts(f *health.Facts, st *state.State) {
