@@ -137,6 +137,7 @@ func followUntilStuck(ctx context.Context, s *session, id string, f followOption
 	case f.ordered != nil:
 		printed = f.ordered.start(ctx)
 	case f.output != nil:
+		f.output.ReadLogs = s.FollowTaskLogs
 		printed = f.output.Start(ctx, s.Client, id)
 	case f.script != nil && f.script.onFollow != nil:
 		printed = f.script.onFollow(ctx, s, id)

@@ -103,6 +103,7 @@ func (r functionRun) follow(ctx context.Context, job *functionJob) (finish func(
 	finishOutput := func(bool) {}
 	if r.sendsOutput {
 		output := tasklog.NewFollower(job.link.Writer("taskStdout"), job.link.Writer("taskStderr"), false, nil, cancel)
+		output.ReadLogs = job.session.FollowTaskLogs
 		finishOutput = output.Start(ctx, job.session.Client, job.id)
 	}
 	return func(ended bool) {

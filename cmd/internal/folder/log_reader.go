@@ -84,6 +84,21 @@ func (r *logReader) readToEnd(ctx context.Context, read *logRead) error {
 	return err
 }
 
+// follow asks the coordinator, whoever owns the folder. What that refuses of an ended task is read from the files,
+// since the worker may have left with its owner, and no other need come.
+func (r *logReader) follow(ctx context.Context, ref client.Ref, req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
+	return func(yield logYield) {
+		read := &logRead{ref: ref, rest: proto.CloneOf(req), yield: yield}
+		err := read.copyFrom(r.client.Logs(ctx, read.rest))
+		if client.Kind(err) == client.Refused && r.conn.current().isLocal && r.hasEnded(ctx, ref) {
+			err = r.readFilesAfter(ctx, read, err)
+		}
+		if err != nil && !read.isStopped {
+			yield(nil, err)
+		}
+	}
+}
+
 // readFilesAfter reads what the coordinator has refused, or returns that refusal if the files lack it too.
 func (r *logReader) readFilesAfter(ctx context.Context, read *logRead, refusal error) error {
 	err := read.copyFrom(r.files.Read(ctx, read.ref, read.rest))

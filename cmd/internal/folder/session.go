@@ -148,6 +148,15 @@ func (s *Session) ReadTaskLogs(ctx context.Context, ref client.Ref, task *volley
 	return s.ReadLogs(ctx, ref, req)
 }
 
+// FollowTaskLogs is tasklog.FollowOptions.ReadLogs for a command that keeps its job running, and so needs to wait for
+// no worker. req must name the task.
+func (s *Session) FollowTaskLogs(ctx context.Context, ref client.Ref, _ *volleyv1.Child, req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
+	if s.conn == nil {
+		return s.Logs(ctx, req)
+	}
+	return s.logs.follow(ctx, ref, req)
+}
+
 // Explain overrides the client's answer when no process runs the folder's tasks: the coordinator still lists the worker
 // of a killed process.
 func (s *Session) Explain(ctx context.Context, ref client.Ref) (*volleyv1.ExplainJobResponse, error) {

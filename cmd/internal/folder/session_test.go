@@ -134,6 +134,17 @@ func TestCallsOutliveTheOwner(t *testing.T) {
 		"a log":          {want: "2\n", call: readLog(&volleyv1.ReadLogsRequest{})},
 		"a log's tail":   {want: "\n", call: readLog(&volleyv1.ReadLogsRequest{TailBytes: 1})},
 		"a followed log": {want: "2\n", call: readLog(&volleyv1.ReadLogsRequest{Follow: true})},
+		"the last output of a run": {want: "2\n", call: func(ctx context.Context, s *Session, exitOwner func(), out *strings.Builder) error {
+			exitOwner()
+			ref := client.Ref{ID: "1", Child: true, Index: 2}
+			for m, err := range s.FollowTaskLogs(ctx, ref, nil, &volleyv1.ReadLogsRequest{JobId: ref.String(), Follow: true}) {
+				if err != nil {
+					return err
+				}
+				out.Write(m.GetData())
+			}
+			return nil
+		}},
 		"a rerun": {want: "3", call: func(ctx context.Context, s *Session, exitOwner func(), out *strings.Builder) error {
 			exitOwner()
 			tasks, err := s.Rerun(ctx, "1", false)
