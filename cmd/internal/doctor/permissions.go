@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -107,7 +108,8 @@ func isTaskDir(dir, path string) bool {
 		return false
 	}
 	rel = strings.TrimPrefix(filepath.ToSlash(rel), "worker/")
-	return rel == "work" || rel == "sock" || rel == "tmp" || rel == "scratch"
+	isImageProbe := strings.HasPrefix(rel, "volley-probe-") // another command tries an image: see sandbox.ProbeImages
+	return isImageProbe || slices.Contains([]string{"work", "sock", "tmp", "scratch", "containers"}, rel)
 }
 
 func owner(info os.FileInfo) (uid int, ok bool) {
