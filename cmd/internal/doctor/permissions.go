@@ -108,8 +108,10 @@ func isTaskDir(dir, path string) bool {
 		return false
 	}
 	rel = strings.TrimPrefix(filepath.ToSlash(rel), "worker/")
-	isImageProbe := strings.HasPrefix(rel, "volley-probe-") // another command tries an image: see sandbox.ProbeImages
-	return isImageProbe || slices.Contains([]string{"work", "sock", "tmp", "scratch", "containers"}, rel)
+	// The two parents are checked themselves, because their modes shield what is open below them.
+	parent := filepath.Dir(rel)
+	isOfImage := parent == "containers" || strings.HasPrefix(parent, "volley-probe-") // see sandbox.ProbeImages
+	return isOfImage || slices.Contains([]string{"work", "sock", "tmp", "scratch"}, rel)
 }
 
 func owner(info os.FileInfo) (uid int, ok bool) {

@@ -15,6 +15,8 @@ func TestOnlyDirectoriesOfTasksMayBeOpen(t *testing.T) {
 		"worker/containers/7-1/tmp":         false,
 		"containers/7-1/tmp":                false,
 		"volley-probe-1/containers/7-1/tmp": false,
+		"worker/containers":                 true,
+		"volley-probe-1":                    true,
 		"worker/output":                     true,
 		"coordinator/volley-probe-1":        true,
 	} {
