@@ -46,7 +46,7 @@ func OpenLogFiles(dir string, c *client.Client) *LogFiles {
 	return &LogFiles{dir: directory(dir), client: c}
 }
 
-// Read yields the output of one ended attempt, as client.Logs does. For output that is not here it asks the coordinator.
+// Read yields the output of ended attempts, as client.Logs does. For output that is not here it asks the coordinator.
 func (l *LogFiles) Read(ctx context.Context, ref client.Ref, req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
 	return func(yield func(*volleyv1.ReadLogsResponse, error) bool) {
 		if err := l.readJob(ctx, ref, req, yield); err != nil && !errors.Is(err, errReaderStopped) {
@@ -111,8 +111,38 @@ func (l *LogFiles) readJob(ctx context.Context, ref client.Ref, req *volleyv1.Re
 	return l.readTask(ctx, ref, d.Child, req, yield)
 }
 
-// readTask yields the output of a task whose attempts are known.
+// readTask yields the output of a task whose attempts are known. As from the coordinator, a follower that was cut off
+// in an earlier attempt gets the rest of that, and all later ones.
 func (l *LogFiles) readTask(ctx context.Context, ref client.Ref, c *volleyv1.Child, req *volleyv1.ReadLogsRequest, yield func(*volleyv1.ReadLogsResponse, error) bool) error {
+	begun := findFollowedAttempt(req)
+	if begun == 0 || len(c.Attempts) == 0 {
+		return l.readAttempt(ctx, ref, c, req, yield)
+	}
+	for attempt := begun; attempt < c.Attempts[len(c.Attempts)-1].Attempt; attempt++ {
+		earlier := proto.CloneOf(req)
+		earlier.Attempt = attempt
+		err := l.readAttempt(ctx, ref, c, earlier, yield)
+		hasNoOutput := attempt > begun && client.Kind(err) == client.NotFound // its process never started
+		if err != nil && !hasNoOutput {
+			return err
+		}
+	}
+	return l.readAttempt(ctx, ref, c, req, yield)
+}
+
+// findFollowedAttempt returns the last attempt of which a follower of all attempts has read anything, or 0.
+func findFollowedAttempt(req *volleyv1.ReadLogsRequest) (attempt uint32) {
+	if !req.GetFollow() || req.GetAttempt() > 0 {
+		return 0
+	}
+	for _, p := range req.GetAfter() {
+		attempt = max(attempt, p.GetAttempt())
+	}
+	return attempt
+}
+
+// readAttempt yields the output of the attempt that req names, or of the last.
+func (l *LogFiles) readAttempt(ctx context.Context, ref client.Ref, c *volleyv1.Child, req *volleyv1.ReadLogsRequest, yield func(*volleyv1.ReadLogsResponse, error) bool) error {
 	attempt := req.Attempt
 	if n := len(c.Attempts); attempt == 0 && n > 0 {
 		attempt = c.Attempts[n-1].Attempt
