@@ -76,8 +76,8 @@ func (r *logReader) readToEnd(ctx context.Context, read *logRead) error {
 		}
 	}
 	wasCutOff := read.hasYielded && read.rest.GetFollow()
-	err := read.copyFrom(r.files.Read(ctx, read.ref, read.rest))
-	if wasCutOff && !r.hasEnded(ctx, read.ref) {
+	err := r.readFiles(ctx, read)
+	if wasCutOff && !r.mayHaveEnded(ctx, read.ref) {
 		return &client.Error{Kind: client.Unreachable, Err: err, Msg: fmt.Sprintf(
 			"the process that ran %s has exited and stopped it; `volley logs -f %[1]s` follows its next attempt", read.ref)}
 	}
@@ -90,8 +90,11 @@ func (r *logReader) follow(ctx context.Context, ref client.Ref, req *volleyv1.Re
 	return func(yield logYield) {
 		read := &logRead{ref: ref, rest: proto.CloneOf(req), yield: yield}
 		err := read.copyFrom(r.client.Logs(ctx, read.rest))
-		if client.Kind(err) == client.Refused && r.conn.current().isLocal && r.hasEnded(ctx, ref) {
-			err = r.readFilesAfter(ctx, read, err)
+		if client.Kind(err) == client.Refused && r.conn.current().isLocal {
+			// In doubt the refusal stays, and the caller asks again: a later attempt may come.
+			if hasEnded, _ := r.hasEnded(ctx, ref); hasEnded {
+				err = r.readFilesAfter(ctx, read, err)
+			}
 		}
 		if err != nil && !read.isStopped {
 			yield(nil, err)
@@ -99,9 +102,16 @@ func (r *logReader) follow(ctx context.Context, ref client.Ref, req *volleyv1.Re
 	}
 }
 
+func (r *logReader) readFiles(ctx context.Context, read *logRead) error {
+	if r.conn.dir.hasMoved() {
+		return r.conn.dir.movedError()
+	}
+	return read.copyFrom(r.files.Read(ctx, read.ref, read.rest))
+}
+
 // readFilesAfter reads what the coordinator has refused, or returns that refusal if the files lack it too.
 func (r *logReader) readFilesAfter(ctx context.Context, read *logRead, refusal error) error {
-	err := read.copyFrom(r.files.Read(ctx, read.ref, read.rest))
+	err := r.readFiles(ctx, read)
 	if client.Kind(err) == client.NotFound {
 		return refusal
 	}
@@ -116,7 +126,7 @@ func (r *logReader) awaitWorker(ctx context.Context, ref client.Ref) bool {
 			return true
 		}
 		isExpected := hasOtherFollowers(instance.Dir()) || len(embedded.TaskParents(instance.Dir())) > 0
-		if !isExpected || time.Since(begin) > workerPatience || r.hasEnded(ctx, ref) {
+		if !isExpected || time.Since(begin) > workerPatience || r.mayHaveEnded(ctx, ref) {
 			return false
 		}
 		if clock.Sleep(ctx, workerPause) != nil {
@@ -125,16 +135,25 @@ func (r *logReader) awaitWorker(ctx context.Context, ref client.Ref) bool {
 	}
 }
 
-// hasEnded is true in doubt, so that the read itself reports the error.
-func (r *logReader) hasEnded(ctx context.Context, ref client.Ref) bool {
+// mayHaveEnded is true in doubt, so that the read itself reports the error.
+func (r *logReader) mayHaveEnded(ctx context.Context, ref client.Ref) bool {
+	hasEnded, err := r.hasEnded(ctx, ref)
+	return hasEnded || err != nil
+}
+
+// hasEnded is also true for a job that has been deleted.
+func (r *logReader) hasEnded(ctx context.Context, ref client.Ref) (bool, error) {
 	found, err := r.client.Describe(ctx, false, ref.String())
-	if err != nil || len(found) == 0 {
-		return true
+	if err != nil {
+		return false, err
+	}
+	if len(found) == 0 {
+		return true, nil
 	}
 	if task := found[0].GetChild(); task != nil {
-		return client.Terminal(task.GetState())
+		return client.Terminal(task.GetState()), nil
 	}
-	return client.Terminal(found[0].GetJob().GetState())
+	return client.Terminal(found[0].GetJob().GetState()), nil
 }
 
 // logRead is one read, which may take its parts from several sources.

@@ -56,7 +56,7 @@ func newSession(ctx context.Context, o *Opener, state *stateDir, first *attachme
 		options.Addr = first.link.Host()
 	}
 	c := client.NewFollowing(conn, options)
-	return &Session{Client: c, opener: o, conn: conn, logs: &logReader{conn: conn, client: c, files: embedded.OpenLogFiles(first.instance.Dir(), c)}}
+	return &Session{Client: c, opener: o, conn: conn, logs: &logReader{conn: conn, client: c, files: embedded.OpenLogFiles(state.resolved, c)}}
 }
 
 // Location says where the state of a session is. It is zero for a cluster.
@@ -142,7 +142,7 @@ func (s *Session) ReadLogs(ctx context.Context, ref client.Ref, req *volleyv1.Re
 
 // ReadTaskLogs is ReadLogs for a task that the caller has listed. Without a worker that saves a call.
 func (s *Session) ReadTaskLogs(ctx context.Context, ref client.Ref, task *volleyv1.Child, req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
-	if s.LacksWorker() && client.Terminal(task.GetState()) {
+	if s.LacksWorker() && client.Terminal(task.GetState()) && !s.conn.dir.hasMoved() {
 		return s.logs.files.ReadTask(ctx, ref, task, req)
 	}
 	return s.ReadLogs(ctx, ref, req)

@@ -5,7 +5,6 @@ package folder
 import (
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/volley-batch/volley/client"
 )
@@ -13,8 +12,8 @@ import (
 // stateDir is the directory that a session has opened. Its path may lead elsewhere later, after a rename or the switch
 // of a link, and there the same ids are other jobs.
 type stateDir struct {
-	// paths are the one that the user has named, and that without links.
-	paths []string
+	// named is the path that the user has given, and resolved the same without links.
+	named, resolved string
 	// opened stays open, so that no other directory can get its inode.
 	opened *os.File
 }
@@ -25,7 +24,7 @@ func openStateDir(path string) (*stateDir, error) {
 		return nil, err
 	}
 	resolved, _ := filepath.EvalSymlinks(path) // an empty path leads nowhere
-	return &stateDir{paths: []string{path, resolved}, opened: opened}, nil
+	return &stateDir{named: path, resolved: resolved, opened: opened}, nil
 }
 
 func (d *stateDir) isAt(path string) bool {
@@ -36,10 +35,19 @@ func (d *stateDir) isAt(path string) bool {
 
 // findPath returns a path that still leads to the directory.
 func (d *stateDir) findPath() (string, error) {
-	if i := slices.IndexFunc(d.paths, d.isAt); i >= 0 {
-		return d.paths[i], nil
+	for _, path := range []string{d.named, d.resolved} {
+		if d.isAt(path) {
+			return path, nil
+		}
 	}
-	return "", &client.Error{Kind: client.Unreachable, Msg: d.paths[0] +
+	return "", d.movedError()
+}
+
+// hasMoved is false after the switch of a link.
+func (d *stateDir) hasMoved() bool { return !d.isAt(d.resolved) }
+
+func (d *stateDir) movedError() error {
+	return &client.Error{Kind: client.Unreachable, Msg: d.named +
 		" was moved or deleted while this command ran; if it was moved, `volley wait` in its new place continues the jobs"}
 }
 
