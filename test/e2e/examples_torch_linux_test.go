@@ -17,6 +17,12 @@ func TestResumeTorch(t *testing.T) {
 	e := newExample(t, "resume", "")
 	epochs := sized("20", "40")
 	e.replace(file, "train.py]\ncheckpoint", `train.py, --epochs, "`+epochs+`"]`+"\ncheckpoint")
+	// The epochs take a second together, so on a busy machine the training could end before its machine goes.
+	e.replace("train.py", "    rate.step()\n", `    rate.step()
+    if epoch == a.epochs and os.environ.get("VOLLEY_ATTEMPT") == "1":
+        import signal
+        signal.pause()
+`)
 	e.moved(file, "resume", 2)
 	log := e.volley(0, "logs", "resume")
 	if !strings.HasPrefix(log, "begins at epoch ") || strings.HasPrefix(log, "begins at epoch 0\n") {
