@@ -17,10 +17,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/objstore"
 	"github.com/volley-batch/volley/internal/sys/atomicfile"
+	"github.com/volley-batch/volley/internal/sys/statcache"
 )
 
 // digestKey is the key of Options.Digest in the metadata of an object.
@@ -135,8 +137,25 @@ func Open(ctx context.Context, where string) (io.ReadCloser, error) {
 type Entry struct {
 	Name string
 	Size int64 // in bytes
-	// ETag changes with the content of an object. A local file has none.
-	ETag string
+	// Version is another one after any change of the file. It is made of the size and the ETag, or of the size, times and
+	// inode. It is empty for a local file that is so young that a change might leave its times as they are.
+	Version string
+}
+
+func objectEntry(o remote.Object) Entry {
+	e := Entry{Name: path.Base(o.Key), Size: o.Size}
+	if o.ETag != "" {
+		e.Version = fmt.Sprintf("%d %s", o.Size, o.ETag)
+	}
+	return e
+}
+
+func localEntry(info fs.FileInfo, listedAt time.Time) Entry {
+	e := Entry{Name: info.Name(), Size: info.Size()}
+	if s := statcache.StampOf(info); info.Mode().IsRegular() && s.IsSettled(listedAt) { // a link does not change with its target
+		e.Version = fmt.Sprintf("%d %d %d %d", s.Size, s.Modified, s.Changed, s.Inode)
+	}
+	return e
 }
 
 // List returns the files directly in a folder, sorted by name. A missing folder has none.
@@ -144,16 +163,17 @@ func List(ctx context.Context, folder string) (entries []Entry, _ error) {
 	if IsURL(folder) {
 		objects, err := remote.ListFolder(ctx, folder)
 		for _, o := range objects {
-			entries = append(entries, Entry{path.Base(o.Key), o.Size, o.ETag})
+			entries = append(entries, objectEntry(o))
 		}
 		slices.SortFunc(entries, func(a, b Entry) int { return strings.Compare(a.Name, b.Name) })
 		return entries, err
 	}
+	listedAt := time.Now()
 	found, err := os.ReadDir(folder)
 	for _, e := range found {
 		info, statErr := e.Info()
 		if statErr == nil && !info.IsDir() {
-			entries = append(entries, Entry{Name: e.Name(), Size: info.Size()})
+			entries = append(entries, localEntry(info, listedAt))
 		}
 		err = cmp.Or(err, ignoreMissing(statErr))
 	}

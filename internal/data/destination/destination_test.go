@@ -36,7 +36,7 @@ func TestWholeOrNotAtAll(t *testing.T) {
 			if err := write(content[1:], errSource); !errors.Is(err, errSource) {
 				t.Errorf("a write that fails: %v", err)
 			}
-			if got, err := List(ctx, folder); len(got) != 1 || !slices.Equal(got, []Entry{{"a b+c", size, got[0].ETag}}) {
+			if got, err := List(ctx, folder); len(got) != 1 || !slices.Equal(got, []Entry{{"a b+c", size, got[0].Version}}) {
 				t.Errorf("the folder has %v: %v", got, err)
 			}
 			if !HasContent(ctx, where, size, digest[:]) || HasContent(ctx, where, size, make([]byte, sha256.Size)) {

@@ -18,7 +18,7 @@ func ArrowTypesOfColumns(footer *format.FileMetaData) (_ map[string]string, err 
 	if err != nil {
 		return nil, err
 	}
-	schema, err := newSchema(footer)
+	schema, err := newSchema(storedSchemaOf(footer))
 	if err != nil {
 		return nil, err
 	}

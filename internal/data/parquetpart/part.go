@@ -43,7 +43,7 @@ func Open(file io.ReaderAt, size int64) (_ *Part, err error) {
 	if err := p.readFooter(); err != nil {
 		return nil, err
 	}
-	p.schema, err = newSchema(&p.footer)
+	p.schema, err = newSchema(storedSchemaOf(&p.footer))
 	if err != nil {
 		return nil, err
 	}
@@ -102,6 +102,11 @@ func (p *Part) Content() *io.SectionReader { return p.file }
 
 // Schema returns the types of the columns.
 func (p *Part) Schema() *Schema { return p.schema }
+
+// EncodeSchema returns the Schema that the part had when it was opened, for DecodeSchema.
+func (p *Part) EncodeSchema() ([]byte, error) {
+	return thrift.Marshal(new(thrift.CompactProtocol), storedSchemaOf(&p.footer))
+}
 
 // HasRareEncodings reports whether some common reader cannot read the file. A Rewrite mends that.
 func (p *Part) HasRareEncodings() bool {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -75,6 +76,9 @@ func TestRewriteKeepsRowsAndTypes(t *testing.T) {
 		t.Run(writer, func(t *testing.T) {
 			t.Parallel()
 			p := openFixture(writer)
+			if stored := must(DecodeSchema(must(p.EncodeSchema()))); !reflect.DeepEqual(stored, p.schema) {
+				t.Errorf("the stored schema is %v", stored.root)
+			}
 			all := rowsAsJSON(p)
 			once := rewrite(t, p, runs(1, 3, 8, 4), nil)
 			checkRows(t, once, slices.Concat(all[1:4], all[8:]))

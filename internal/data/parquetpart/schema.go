@@ -20,8 +20,8 @@ type Schema struct {
 	isPlain bool
 }
 
-func newSchema(footer *format.FileMetaData) (*Schema, error) {
-	root, _, err := parseField(footer.Schema, 0)
+func newSchema(stored *storedSchema) (*Schema, error) {
+	root, _, err := parseField(stored.Elements, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -30,18 +30,14 @@ func newSchema(footer *format.FileMetaData) (*Schema, error) {
 		if leaf.element.Type.V != format.ByteArray && leaf.valueWidth() <= 0 {
 			return nil, errDamaged
 		}
-		leaf.position, leaf.hasNoValues = i, true
-		for _, g := range footer.RowGroups {
-			if chunk := &g.Columns[i].MetaData; chunk.Statistics.NullCount != chunk.NumValues && leaf.arrow.id != arrowNull {
-				leaf.hasNoValues = false
-			}
-		}
+		leaf.position = i
+		leaf.hasNoValues = !stored.hasValues(i) || leaf.arrow.id == arrowNull
 	}
-	for _, pair := range footer.KeyValueMetadata {
+	for _, pair := range stored.Metadata {
 		if pair.Key == arrowSchemaKey {
 			s.isPlain = false
 			err = applyArrowSchema(root, pair.Value)
-		} else if pair.Key != originalRowsKey && pair.Key != exactSchemaKey {
+		} else if pair.Key != exactSchemaKey {
 			s.metadata = append(s.metadata, pair)
 		}
 	}

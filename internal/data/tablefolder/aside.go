@@ -72,7 +72,7 @@ func listAside(ctx context.Context, to string) (files []*partFile, _ error) {
 		n.origin, _ = strconv.ParseUint(match[3], 10, 64)
 		n.rows, _ = strconv.ParseUint(match[4], 10, 64)
 		sum := sha256.Sum256([]byte(e.Name))
-		f := &partFile{path: destination.Join(dir, e.Name), id: max(binary.LittleEndian.Uint64(sum[:]), 1), size: e.Size, etag: e.ETag, aside: n}
+		f := &partFile{path: destination.Join(dir, e.Name), id: max(binary.LittleEndian.Uint64(sum[:]), 1), size: e.Size, version: e.Version, aside: n}
 		if match[6] != "" {
 			f.whole = &wholeFile{name: match[6], rows: n.rows, isKept: match[7] == "kept"}
 		}

@@ -26,11 +26,12 @@
 //	_volley/aside/….NAME.whole       a part of a Writer that a run has dropped, beside its receipt
 //	_volley/aside/….NAME.kept        a dropped file that Volley may not delete
 //	_volley/digests/ID-TAIL.xxh64    the digest of a part above 16 KiB, from the worker or publisher that has made it
-//	_volley/manifest.json            the rows that each file had at the last look
+//	_volley/manifest.json            the rows that each file had at the last look, and the index
 //
 // The coordinator's receipts say which rows belong to the table, and each file says which it has: a part that was
 // rewritten notes them in its footer. So [Open] and a [Publisher] find out all from a listing and the footers, whenever
-// the last one was killed.
+// the last one was killed. The index in the manifest spares them the footer of each file whose entry in the listing is
+// as it was: size and ETag, or size, times and inode. If it is missing, damaged or behind, more footers are read.
 //
 // A file enters the table only by a move, and only when receipts name all its rows. A rewritten part is staged before
 // the old file is removed, and moved after that. So each row is always in some file, and in at most one that readers

@@ -97,7 +97,7 @@ func (l *listing) listResurfaced() rowSets {
 
 // readAsideFooters is readFooters for the rows that were set aside.
 func (l *listing) readAsideFooters(ctx context.Context, known []*partFile, schemas *schemaSet) error {
-	aside := &listing{files: l.aside}
+	aside := &listing{files: l.aside, manifest: l.manifest}
 	err := aside.readFooters(ctx, known, schemas)
 	l.aside = aside.files
 	l.manifest.markChangedAside(l.aside)
@@ -125,6 +125,10 @@ func scanTable(ctx context.Context, to string, known []*partFile, schemas *schem
 		if l, err = listTable(ctx, to); err != nil {
 			return nil, err
 		}
+		l.manifest, err = readManifest(ctx, to)
+		if err != nil {
+			return nil, err
+		}
 		listed := len(l.files)
 		if err := l.readFooters(ctx, known, schemas); err != nil {
 			return nil, err
@@ -134,11 +138,10 @@ func scanTable(ctx context.Context, to string, known []*partFile, schemas *schem
 		}
 		known = l.files
 	}
-	l.manifest, err = readManifest(ctx, to)
-	return l, err
+	return l, nil
 }
 
-// readFooters drops the files that have vanished.
+// readFooters reads only the files that are not known and not in the index. It drops those that have vanished.
 func (l *listing) readFooters(ctx context.Context, known []*partFile, schemas *schemaSet) error {
 	byPath := make(map[string]*partFile, len(known))
 	for _, f := range known {
@@ -149,7 +152,11 @@ func (l *listing) readFooters(ctx context.Context, known []*partFile, schemas *s
 			return nil
 		}
 		if before := byPath[f.path]; before != nil && before.isUnchanged(ctx, f) {
+			before.version = f.version
 			*f = *before
+			return nil
+		}
+		if l.manifest.index.complete(f, schemas) {
 			return nil
 		}
 		err := f.readFooter(ctx, schemas)

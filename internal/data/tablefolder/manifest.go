@@ -29,9 +29,12 @@ type manifest struct {
 	Absent rowSets `json:"absent,omitempty"`
 	// Outdated are the rows that a run would have dropped if they had not been absent.
 	Outdated rowSets `json:"outdated,omitempty"`
+	// EncodedIndex is from encodeIndex.
+	EncodedIndex []byte `json:"index,omitempty"`
 
-	// stored is what the folder has.
+	// stored is what the folder has, and index what it had at first.
 	stored []byte
+	index  *index
 }
 
 type manifestEntry struct {
@@ -52,6 +55,7 @@ func readManifest(ctx context.Context, to string) (*manifest, error) {
 	if json.Unmarshal(content, m) != nil {
 		m = &manifest{}
 	}
+	m.index = decodeIndex(m.EncodedIndex)
 	if m.WholeBefore == nil {
 		m.WholeBefore = map[int64][]string{}
 	}
@@ -128,6 +132,7 @@ func (m *manifest) update(l *listing, runs []*run) {
 	m.Absent = m.findVanishedRows(l, &before, nil)
 	m.Absent.union(before.Absent)
 	m.Absent.subtract(collectListedRows(m.Parts))
+	m.EncodedIndex = encodeIndex(slices.Concat(l.listPublished(), l.aside))
 }
 
 // outdateAbsentRows applies a finished job or restore to the absent rows, so that no record is doubled when they return.

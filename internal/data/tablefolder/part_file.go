@@ -43,16 +43,18 @@ type partFile struct {
 	// firstRecord is in the name of a published file. aside is nil unless its rows were set aside.
 	firstRecord uint64
 	aside       *asideNote
-	// etag is from the listing in which the file was found, if any.
-	etag string
+	// version is from the listing in which the file was found, if any. The footer was read after that.
+	version string
 	// whole is nil for a task's part as Volley has made it.
 	whole *wholeFile
 
 	// These are read from the file. rows are numbered as the task wrote them; nil: it is whole or damaged, or was not read yet.
-	rows     *sharding.Set
-	schema   *parquetpart.Schema
-	checksum string
-	tailHash uint64
+	rows *sharding.Set
+	// schema is that of the footer, unless markIfBlank has changed it.
+	schema       *parquetpart.Schema
+	footerSchema *footerSchema
+	checksum     string
+	tailHash     uint64
 	// hasRareEncodings: some readers cannot read it.
 	hasRareEncodings bool
 	// These are the columns that markIfBlank has read.
@@ -70,7 +72,7 @@ func parsePartFile(dir string, e destination.Entry, isPublished bool) *partFile 
 		return nil
 	}
 	// A number that is too large gives one that no receipt names.
-	f := &partFile{path: destination.Join(dir, e.Name), size: e.Size, etag: e.ETag, isPublished: isPublished}
+	f := &partFile{path: destination.Join(dir, e.Name), size: e.Size, version: e.Version, isPublished: isPublished}
 	f.id, _ = strconv.ParseUint(match[2], 10, 64)
 	if isPublished {
 		f.firstRecord, _ = strconv.ParseUint(match[1], 10, 64)
@@ -154,9 +156,11 @@ func (f *partFile) readFooter(ctx context.Context, schemas *schemaSet) error {
 	isChanged := f.contradictsName(f.checksum)
 	switch part, err := parquetpart.Open(content, content.Size); {
 	case err == nil:
-		f.rows = part.OriginalRows()
-		f.schema = schemas.intern(part.Schema())
-		f.hasRareEncodings = part.HasRareEncodings()
+		schema, err := schemas.schemaOf(part)
+		if err != nil {
+			return fmt.Errorf("read %s: %w", f.path, err)
+		}
+		f.setContent(part.OriginalRows(), schema, part.HasRareEncodings())
 	case content.ReadError() != nil, f.isPublished && !isChanged:
 		return fmt.Errorf("read %s: %w", f.path, errors.Join(err, content.ReadError()))
 	}
@@ -166,6 +170,13 @@ func (f *partFile) readFooter(ctx context.Context, schemas *schemaSet) error {
 		f.markChanged(f.name(), f.countRows())
 	}
 	return nil
+}
+
+func (f *partFile) setContent(rows *sharding.Set, schema *footerSchema, hasRareEncodings bool) {
+	f.rows = rows
+	f.footerSchema = schema
+	f.schema = schema.decoded
+	f.hasRareEncodings = hasRareEncodings
 }
 
 // copyRows writes a file with those of the task's rows that f has. schema is as for parquetpart.Part.Rewrite.
@@ -178,12 +189,12 @@ func (f *partFile) copyRows(ctx context.Context, w io.Writer, wanted *sharding.S
 	return part.Rewrite(ctx, w, f.positionsOf(wanted), schema)
 }
 
-// isUnchanged compares a file that was read before with a new listing. In S3 it spares the requests for the checksum.
+// isUnchanged compares a file that was read before with a new listing.
 func (f *partFile) isUnchanged(ctx context.Context, listed *partFile) bool {
 	if f.size != listed.size {
 		return false
 	}
-	if f.etag != "" && f.etag == listed.etag {
+	if f.version != "" && f.version == listed.version {
 		return true
 	}
 	isSame, _ := f.hasSameChecksum(ctx) // the caller then reads it, and gets the error

@@ -61,7 +61,7 @@ func (p *Publisher) findCommonSchema(ctx context.Context, parts []*tablePart) (*
 		}
 		searched[conflict.Column] = true
 		files := listMaybeBlank(parts, conflict.Column)
-		if err := inParallel(ctx, files, func(f *partFile) error { return f.markIfBlank(ctx, conflict.Column, &p.schemas) }); err != nil {
+		if err := inParallel(ctx, files, func(f *partFile) error { return f.markIfBlank(ctx, conflict.Column) }); err != nil {
 			return nil, err
 		}
 	}
@@ -91,7 +91,7 @@ func listMaybeBlank(parts []*tablePart, column string) (files []*partFile) {
 }
 
 // markIfBlank lets a column fit any type if it has only NaN, or texts that stand for no value in CSV.
-func (f *partFile) markIfBlank(ctx context.Context, column string, schemas *schemaSet) error {
+func (f *partFile) markIfBlank(ctx context.Context, column string) error {
 	part, err := f.openWithBlanks(ctx)
 	if err != nil {
 		return err
@@ -102,7 +102,7 @@ func (f *partFile) markIfBlank(ctx context.Context, column string, schemas *sche
 		return fmt.Errorf("read %s: %w", f.path, err)
 	case isBlank:
 		f.blankColumns = append(f.blankColumns, column)
-		f.schema = schemas.intern(part.Schema())
+		f.schema = part.Schema()
 	default:
 		f.filledColumns = append(f.filledColumns, column)
 	}

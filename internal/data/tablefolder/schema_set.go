@@ -3,32 +3,45 @@
 package tablefolder
 
 import (
-	"reflect"
-	"slices"
 	"sync"
 
 	"github.com/volley-batch/volley/internal/data/parquetpart"
 )
 
-// maxInterned bounds the comparisons for one part.
-const maxInterned = 16
+// footerSchema is a schema as a footer has it. Whether a column has only nulls is part of it.
+type footerSchema struct {
+	encoded []byte
+	decoded *parquetpart.Schema
+}
 
 // schemaSet lets the parts of a table share their few schemas. It is safe for concurrent use.
 type schemaSet struct {
-	mu   sync.Mutex
-	list []*parquetpart.Schema
+	mu         sync.Mutex
+	byEncoding map[string]*footerSchema
 }
 
-func (s *schemaSet) intern(schema *parquetpart.Schema) *parquetpart.Schema {
+func (s *schemaSet) decode(encoded []byte) (*footerSchema, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// Not Schema.Equal: whether a column has only nulls decides the common type too.
-	i := slices.IndexFunc(s.list, func(known *parquetpart.Schema) bool { return reflect.DeepEqual(known, schema) })
-	if i >= 0 {
-		return s.list[i]
+	if known := s.byEncoding[string(encoded)]; known != nil {
+		return known, nil
 	}
-	if len(s.list) < maxInterned {
-		s.list = append(s.list, schema)
+	decoded, err := parquetpart.DecodeSchema(encoded)
+	if err != nil {
+		return nil, err
 	}
-	return schema
+	if s.byEncoding == nil {
+		s.byEncoding = map[string]*footerSchema{}
+	}
+	schema := &footerSchema{encoded, decoded}
+	s.byEncoding[string(encoded)] = schema
+	return schema, nil
+}
+
+func (s *schemaSet) schemaOf(part *parquetpart.Part) (*footerSchema, error) {
+	encoded, err := part.EncodeSchema()
+	if err != nil {
+		return nil, err
+	}
+	return s.decode(encoded)
 }

@@ -40,8 +40,8 @@ func StampOf(info fs.FileInfo) Stamp {
 	return Stamp{Size: info.Size(), Modified: info.ModTime().UnixNano(), Changed: changed, Inode: inode}
 }
 
-// isSettled reports whether any write after that time would give the file another stamp.
-func (s Stamp) isSettled(at time.Time) bool {
+// IsSettled reports whether any write after that time would give the file another stamp.
+func (s Stamp) IsSettled(at time.Time) bool {
 	tick := fineTick
 	if s.Changed%int64(time.Second) == 0 {
 		tick = coarseTick
@@ -105,7 +105,7 @@ func (c *Cache) Get(path string, stamp Stamp) (Facts, bool) {
 
 // Put remembers facts, unless the file was too young. Both stamp and readAt must be from before the reading began.
 func (c *Cache) Put(path string, stamp Stamp, readAt time.Time, facts Facts) {
-	if stamp.isSettled(readAt) {
+	if stamp.IsSettled(readAt) {
 		c.entries[path] = entry{stamp: stamp, facts: facts, usedDay: c.today}
 		c.isChanged = true
 	}

@@ -129,7 +129,7 @@ func TestStampSeesAnEditThatKeepsSizeAndTime(t *testing.T) {
 		return StampOf(info)
 	}
 	before := write("1")
-	waittest.Until(t, "the file is older than a tick", func() bool { return before.isSettled(time.Now()) })
+	waittest.Until(t, "the file is older than a tick", func() bool { return before.IsSettled(time.Now()) })
 	if write("2") == before {
 		t.Error("the stamp is the same")
 	}
