@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/data/tablefolder"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/job/provenance"
@@ -93,6 +94,8 @@ type Job struct {
 	dropsRegardlessOfKey bool
 	// keptRows is tablefolder.Opened.KeptRows.
 	keptRows uint64
+	// tableRuns serves the tables of the job and its steps.
+	tableRuns tablefolder.RunCache
 	// mayNeedProbe says that it runs on other machines, and so did an earlier job that it is compared with.
 	mayNeedProbe bool
 	// isAllReused says that PlanSubmit has found no task to run.

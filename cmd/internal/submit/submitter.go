@@ -200,7 +200,7 @@ func (s *Submitter) trackReads(ctx context.Context, j *Job) error {
 		if !comparesNow {
 			earlier = nil
 		}
-		addReadsOfTable(ctx, spec, earlier)
+		addReadsOfTable(ctx, &j.tableRuns, spec, earlier)
 		if part.CanTrackReads() {
 			o.UsedInPlace = earlier.GetUsedInPlace()
 			if err := part.TrackReads(ctx, o); err != nil {

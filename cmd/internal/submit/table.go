@@ -186,6 +186,7 @@ func losesOtherRows(table *volleyv1.ResultTable, h *tablefolder.History, publish
 // describeJob completes the options of a table with what only a submit knows.
 func (t tableOpener) describeJob(o *tablefolder.Options, spec *volleyv1.JobSpec) {
 	o.Spec = spec
+	o.RunCache = &t.job.tableRuns
 	o.HasProgramOf = func(described *volleyv1.JobSpec) bool { return tablespec.HasProgramOf(described, spec) }
 	o.HasOtherSource = func(described *volleyv1.JobSpec) bool {
 		return path.Clean(tablespec.NameSource(described)) != path.Clean(tablespec.NameSource(spec))
@@ -233,11 +234,11 @@ func (t tableOpener) enterHistory(table *volleyv1.ResultTable, h *tablefolder.Hi
 }
 
 // addReadsOfTable completes the coordinator's answer about earlier reads with those of the runs in a job's table.
-func addReadsOfTable(ctx context.Context, spec *volleyv1.JobSpec, earlier *volleyv1.PlanJobResponse) {
+func addReadsOfTable(ctx context.Context, cache *tablefolder.RunCache, spec *volleyv1.JobSpec, earlier *volleyv1.PlanJobResponse) {
 	if earlier == nil || !spec.GetResults().GetWrittenByTasks() || hasLatePath(spec) {
 		return
 	}
-	facts, hasNodeCheck, _ := tablefolder.ReadRunFacts(ctx, spec.GetResults().GetTo()) // openTables tells of an error
+	facts, hasNodeCheck, _ := tablefolder.ReadRunFacts(ctx, spec.GetResults().GetTo(), cache) // openTables tells of an error
 	var records []*volleyv1.Reads
 	for _, f := range facts {
 		records = append(records, f.GetReads()...)

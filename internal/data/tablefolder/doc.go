@@ -21,6 +21,7 @@
 //	_volley/publisher.json           the job that may change the table
 //	_volley/FOLDERID.marker          one for each of the last submits, see [HasMarker]
 //	_volley/runs/TIME-JOB-N.run      a job that has written the table, as TableRun messages
+//	_volley/runs/bundle              copies of small run files and identities, see [RunCache]
 //	_volley/records/DIGEST.ids       the identities and keys of the runs' records
 //	_volley/aside/….aside            rows that a run has dropped, as Parquet
 //	_volley/aside/….NAME.whole       a part of a Writer that a run has dropped, beside its receipt
@@ -50,7 +51,8 @@
 //
 // A submit pairs its records with those of each run (readHistory in history.go), and the coordinator decides which runs
 // count. A job that adds keeps the rows of all records whose keys it does not have (findStayingRows in key_set.go).
-// That reads the keys of the whole table, and holds 8 bytes for each of its own records.
+// That reads the keys of the whole table, and holds 8 bytes for each of its own records. Each job that adds leaves a run,
+// so their small files are copied into one bundle (updateBundle in run_cache.go). Like the index, it only spares requests.
 //
 // Rows that leave the table become a file of their own, with a new id, so that no part is ever merged. A later run or
 // [Restore] moves that file back. splitExpired in aside.go says for how long it is kept.

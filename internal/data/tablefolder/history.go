@@ -101,8 +101,8 @@ func collectRows(files []*partFile) rowSets {
 }
 
 // ReadRunFacts returns what the runs of a table were seen to use, the newest first.
-func ReadRunFacts(ctx context.Context, to string) (facts []*volleyv1.RunFacts, hasNodeCheck bool, _ error) {
-	runs, err := readRuns(ctx, to)
+func ReadRunFacts(ctx context.Context, to string, cache *RunCache) (facts []*volleyv1.RunFacts, hasNodeCheck bool, _ error) {
+	runs, err := readRuns(ctx, &Options{To: to, RunCache: cache})
 	for _, r := range runs {
 		facts = append(facts, r.message.GetFacts())
 		hasNodeCheck = hasNodeCheck || r.spec.GetProvenance().GetNodeCheck() != nil

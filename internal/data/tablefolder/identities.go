@@ -28,6 +28,10 @@ func identityPath(to string, p *volleyv1.IdentityPiece) string {
 	return destination.Join(to, fmt.Sprintf("%s/%x.ids", identityFolder, p.GetDigest()))
 }
 
+func pieceFile(to string, p *volleyv1.IdentityPiece) listedFile {
+	return listedFile{identityPath(to, p), pieceVersion, dataset.PieceBytes(p)}
+}
+
 func dataOf(spec *volleyv1.JobSpec) *volleyv1.DataSet { return spec.GetSpace().GetMap().GetData() }
 
 // listPieces returns each list of a data set that has an entry for every record.
@@ -75,7 +79,7 @@ func fetchPiece(ctx context.Context, o *Options, p *volleyv1.IdentityPiece) ([]b
 func readPiece(ctx context.Context, o *Options, p *volleyv1.IdentityPiece, isStored bool) (_ []uint64, err error) {
 	var content []byte
 	if isStored {
-		if content, err = readFile(ctx, identityPath(o.To, p)); err != nil && !isLost(err) {
+		if content, err = o.RunCache.read(ctx, pieceFile(o.To, p)); err != nil && !isLost(err) {
 			return nil, err
 		}
 	}

@@ -106,12 +106,12 @@ func (l *listing) readAsideFooters(ctx context.Context, known []*partFile, schem
 
 // updateManifest reads the footers of what was set aside, except of the known files, and stores nothing. It returns the
 // runs if the table has changed parts, and does not read them otherwise.
-func (l *listing) updateManifest(ctx context.Context, to string, known []*partFile, schemas *schemaSet) (runs []*run, err error) {
+func (l *listing) updateManifest(ctx context.Context, o *Options, known []*partFile, schemas *schemaSet) (runs []*run, err error) {
 	if err := l.readAsideFooters(ctx, known, schemas); err != nil {
 		return nil, err
 	}
 	if len(listWhole(l.files)) > 0 {
-		if runs, err = readRuns(ctx, to); err != nil {
+		if runs, err = readRuns(ctx, o); err != nil {
 			return nil, err
 		}
 	}

@@ -136,13 +136,13 @@ func (m *manifest) update(l *listing, runs []*run) {
 }
 
 // outdateAbsentRows applies a finished job or restore to the absent rows, so that no record is doubled when they return.
-func (m *manifest) outdateAbsentRows(ctx context.Context, to string, r replacement) error {
+func (m *manifest) outdateAbsentRows(ctx context.Context, o *Options, r replacement) error {
 	missing := m.Absent.clone()
 	missing.union(m.Outdated)
 	if len(missing) == 0 {
 		return nil
 	}
-	runs, err := readRuns(ctx, to)
+	runs, err := readRuns(ctx, o)
 	if err != nil {
 		return err
 	}

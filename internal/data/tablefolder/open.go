@@ -3,6 +3,7 @@
 package tablefolder
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -72,6 +73,7 @@ func (opened *Opened) enterWholeFiles(ctx context.Context, o *Options, l *listin
 func Inspect(ctx context.Context, o Options) (*Opened, error) { return readTableState(ctx, &o) }
 
 func readTableState(ctx context.Context, o *Options) (*Opened, error) {
+	o.RunCache = cmp.Or(o.RunCache, new(RunCache))
 	var schemas schemaSet
 	l, err := scanTable(ctx, o.To, nil, &schemas)
 	if err != nil {
@@ -80,7 +82,7 @@ func readTableState(ctx context.Context, o *Options) (*Opened, error) {
 	if err := l.readAsideFooters(ctx, nil, &schemas); err != nil {
 		return nil, err
 	}
-	runs, err := readRuns(ctx, o.To)
+	runs, err := readRuns(ctx, o)
 	if err != nil {
 		return nil, err
 	}

@@ -73,6 +73,7 @@ type Publisher struct {
 
 // NewPublisher touches no file yet.
 func NewPublisher(o PublisherOptions) *Publisher {
+	o.RunCache = new(RunCache)
 	note := publisherNote{o.Owner.Cluster, o.Job, o.SubmittedAt}
 	return &Publisher{
 		options: o, note: note, run: &run{id: note.runID(), message: new(volleyv1.TableRun)}, unwritten: new(volleyv1.TableRun),
@@ -218,7 +219,7 @@ func (p *Publisher) scanFolder(ctx context.Context) (*listing, error) {
 	if err := l.checkOwner(ctx, &p.options.Options); err != nil {
 		return nil, err
 	}
-	runs, err := l.updateManifest(ctx, p.options.To, known, &p.schemas)
+	runs, err := l.updateManifest(ctx, &p.options.Options, known, &p.schemas)
 	if err != nil {
 		return nil, err
 	}
@@ -265,7 +266,7 @@ func (p *Publisher) keepOtherRecords(ctx context.Context, l *listing) error {
 	if err := storeIdentities(ctx, o, dataOf(p.run.spec)); err != nil {
 		return err
 	}
-	runs, err := readRuns(ctx, o.To)
+	runs, err := readRuns(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -616,7 +617,7 @@ func (p *Publisher) finishManifest(ctx context.Context, parts []*tablePart, asid
 		}
 	}
 	m.update(l, nil)
-	if err := m.outdateAbsentRows(ctx, p.options.To, p.replaced); err != nil {
+	if err := m.outdateAbsentRows(ctx, &p.options.Options, p.replaced); err != nil {
 		return err
 	}
 	m.FinishedRun = max(m.FinishedRun, p.note.SubmittedAt)
@@ -687,8 +688,12 @@ func (p *Publisher) removeOldRecords(ctx context.Context, parts []*tablePart) er
 			held.files = append(held.files, t.chosen)
 		}
 	}
-	if paths, err = listUnneededFiles(ctx, o, newest, slices.Concat(held.files, held.aside)); err != nil {
+	plan, err := planRunFiles(ctx, o, newest, slices.Concat(held.files, held.aside))
+	if err != nil {
 		return err
 	}
-	return p.removeFiles(ctx, paths)
+	if err := p.removeFiles(ctx, plan.unneeded); err != nil {
+		return err
+	}
+	return o.RunCache.updateBundle(ctx, o.To, plan.lasting, p.checkTurn)
 }

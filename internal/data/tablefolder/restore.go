@@ -57,7 +57,7 @@ func Restore(ctx context.Context, to string, id int64) (Restored, error) {
 	if len(l.aside) == 0 {
 		return Restored{}, fmt.Errorf("the files in %s with the ID %d cannot be read", asideFolder, id)
 	}
-	runs, err := readRuns(ctx, to)
+	runs, err := readRuns(ctx, &p.options.Options)
 	if err != nil {
 		return Restored{}, err
 	}

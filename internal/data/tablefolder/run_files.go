@@ -26,16 +26,19 @@ var runFileName = lazyregexp.New(`^(\d{13})-(\d+)-(\d{8})\.run$`)
 
 // runFile has one TableRun, followed by its SHA-256.
 type runFile struct {
-	path string
+	listedFile
 	// number counts the files of a run.
 	number int
 }
 
 // listRuns returns the runs with their files, the newest first. It reads none.
 func listRuns(ctx context.Context, to string) ([]*run, error) {
+	entries, err := destination.List(ctx, destination.Join(to, runFolder))
+	return parseRuns(to, entries), err
+}
+
+func parseRuns(to string, entries []destination.Entry) (runs []*run) {
 	dir := destination.Join(to, runFolder)
-	entries, err := destination.List(ctx, dir)
-	var runs []*run
 	for _, e := range entries {
 		match := runFileName.FindStringSubmatch(e.Name)
 		if match == nil {
@@ -49,10 +52,10 @@ func listRuns(ctx context.Context, to string) ([]*run, error) {
 		}
 		r := runs[len(runs)-1]
 		number, _ := strconv.Atoi(match[3])
-		r.files = append(r.files, runFile{destination.Join(dir, e.Name), number})
+		r.files = append(r.files, runFile{listedFile{destination.Join(dir, e.Name), e.Version, e.Size}, number})
 	}
 	sortNewestFirst(runs)
-	return runs, err
+	return runs
 }
 
 func sortNewestFirst(runs []*run) {
@@ -60,32 +63,35 @@ func sortNewestFirst(runs []*run) {
 }
 
 // readRuns is listRuns with the files read. It begins again if a publisher has replaced some meanwhile.
-func readRuns(ctx context.Context, to string) (runs []*run, err error) {
+func readRuns(ctx context.Context, o *Options) (runs []*run, err error) {
 	for range maxListings {
-		if runs, err = listRuns(ctx, to); err != nil {
+		var entries []destination.Entry
+		if entries, err = destination.List(ctx, destination.Join(o.To, runFolder)); err != nil {
 			return nil, err
 		}
-		if err = readRunFiles(ctx, runs); !errors.Is(err, fs.ErrNotExist) {
+		o.RunCache.loadBundle(ctx, o.To, entries)
+		runs = parseRuns(o.To, entries)
+		if err = readRunFiles(ctx, o.RunCache, runs); !errors.Is(err, fs.ErrNotExist) {
 			break
 		}
 	}
 	return runs, err
 }
 
-func readRunFiles(ctx context.Context, runs []*run) error {
+func readRunFiles(ctx context.Context, cache *RunCache, runs []*run) error {
 	type update struct {
 		of      *run
-		path    string
+		file    listedFile
 		message *volleyv1.TableRun
 	}
 	var updates []*update
 	for _, r := range runs {
 		for _, f := range r.files {
-			updates = append(updates, &update{of: r, path: f.path})
+			updates = append(updates, &update{of: r, file: f.listedFile})
 		}
 	}
 	if err := inParallel(ctx, updates, func(u *update) error {
-		content, err := readFile(ctx, u.path)
+		content, err := cache.read(ctx, u.file)
 		u.message = decodeRunFile(content)
 		return err
 	}); err != nil {

@@ -53,38 +53,57 @@ func storeRun(ctx context.Context, o *Options, r *run, update *volleyv1.TableRun
 	return appendRunFile(ctx, o.To, r, update)
 }
 
-// listUnneededFiles returns the files of the runs that tell nothing which newer ones do not, and the identities that
-// only those have. newest is the run that has just ended, or nil. The footers of files were read.
-func listUnneededFiles(ctx context.Context, o *Options, newest *run, files []*partFile) (paths []string, _ error) {
-	runs, err := readRuns(ctx, o.To)
+// runFilePlan sorts the run files and the pieces of a folder.
+type runFilePlan struct {
+	// unneeded are the paths of the runs that tell nothing which newer ones do not, and of the pieces that only those have.
+	unneeded []string
+	// lasting are the files that older runs need. Those of the newest run are often replaced by the next one.
+	lasting []listedFile
+}
+
+// planRunFiles takes the run that has just ended, or nil. The footers of files were read.
+func planRunFiles(ctx context.Context, o *Options, newest *run, files []*partFile) (plan runFilePlan, _ error) {
+	runs, err := readRuns(ctx, o)
 	if err != nil {
-		return nil, err
+		return plan, err
 	}
 	judge := runJudge{files: indexFiles(files), vouched: rowSets{}}
-	needed := map[string]bool{}
+	// neededByOlder has all pieces that are needed.
+	neededByOlder := map[string]bool{}
 	for _, r := range runs {
 		isNeeded, err := judge.isNeeded(ctx, o, r, newest)
 		if err != nil {
-			return nil, err
+			return plan, err
 		}
 		if !isNeeded {
 			for _, f := range r.files {
-				paths = append(paths, f.path)
+				plan.unneeded = append(plan.unneeded, f.path)
 			}
 			continue
 		}
+		isOlder := newest == nil || r.id != newest.id
 		for _, p := range slices.Concat(listPieces(dataOf(r.spec))...) {
-			needed[identityPath(o.To, p)] = true
+			path := identityPath(o.To, p)
+			neededByOlder[path] = neededByOlder[path] || isOlder
+		}
+		for _, f := range r.files {
+			if isOlder {
+				plan.lasting = append(plan.lasting, f.listedFile)
+			}
 		}
 	}
 	dir := destination.Join(o.To, identityFolder)
 	stored, err := destination.List(ctx, dir)
 	for _, e := range stored {
-		if path := destination.Join(dir, e.Name); identityName.MatchString(e.Name) && !needed[path] {
-			paths = append(paths, path)
+		path := destination.Join(dir, e.Name)
+		switch isLasting, isNeeded := neededByOlder[path]; {
+		case isLasting:
+			plan.lasting = append(plan.lasting, listedFile{path, pieceVersion, e.Size})
+		case !isNeeded && identityName.MatchString(e.Name):
+			plan.unneeded = append(plan.unneeded, path)
 		}
 	}
-	return paths, err
+	return plan, err
 }
 
 // runJudge is asked about the runs of a folder, the newest first.

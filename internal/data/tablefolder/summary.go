@@ -51,7 +51,7 @@ func Summarize(ctx context.Context, to string) (*Summary, error) {
 			return nil, err
 		}
 	}
-	runs, err := readRuns(ctx, to)
+	runs, err := readRuns(ctx, &Options{To: to, RunCache: new(RunCache)})
 	if err != nil {
 		return nil, err
 	}

@@ -67,6 +67,8 @@ type Options struct {
 	ReadBlob func(ctx context.Context, digest []byte, w io.Writer) error
 	// DescribeJob returns the whole run of a job of the cluster, or nil if it has no job that was submitted then.
 	DescribeJob func(ctx context.Context, job uint64, submittedAt int64) (*volleyv1.TableRun, error)
+	// RunCache may be set for Open and Inspect, if the submit reads the runs more than once.
+	RunCache *RunCache
 
 	// evidence is what a submit has found in the table.
 	evidence evidence
@@ -146,6 +148,7 @@ type pendingRow struct {
 
 // NewWriter touches no file yet. The caller closes the writer.
 func NewWriter(o Options) *Writer {
+	o.RunCache = new(RunCache)
 	return &Writer{options: o, folder: folder(o.To), rows: export.NewParts(o.Format, o.Rows), parts: map[string]bool{}}
 }
 
@@ -267,7 +270,7 @@ func (w *Writer) setTaskPartsAside(ctx context.Context, out remover, l *listing)
 	if err := makeOwnFolders(&w.options); err != nil {
 		return err
 	}
-	runs, err := l.updateManifest(ctx, w.options.To, nil, new(schemaSet))
+	runs, err := l.updateManifest(ctx, &w.options, nil, new(schemaSet))
 	if err != nil {
 		return err
 	}
