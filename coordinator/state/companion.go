@@ -5,6 +5,7 @@ package state
 import (
 	"cmp"
 	"encoding/json"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -44,11 +45,23 @@ func companionSpec(j *Job, kind volleyv1.CompanionKind) *volleyv1.JobSpec {
 		spec.Queue, spec.Placement = builtin.Queue, nil
 	}
 	if kind == tableCompanion {
-		spec.Companion.Paths = []string{of.GetResults().GetTo()}
+		spec.Companion.Paths = append([]string{of.GetResults().GetTo()}, pathsOfFileFolders(of)...)
+		spec.Companion.ForFiles = len(of.GetResults().GetFileFolders()) > 0
 	} else {
 		spec.Companion.Paths = pathsOfRecords(of)
 	}
 	return spec
+}
+
+// pathsOfFileFolders returns results.files for Companion.paths.
+func pathsOfFileFolders(spec *volleyv1.JobSpec) (paths []string) {
+	for _, folder := range spec.GetResults().GetFileFolders() {
+		if !path.IsAbs(folder) && !strings.HasPrefix(folder, "s3://") {
+			folder = path.Join(spec.GetSubmitDir(), folder)
+		}
+		paths = append(paths, folder)
+	}
+	return paths
 }
 
 // needsTableWriter reports whether a job has something for JobSpec.results. Until then it costs no process, and the

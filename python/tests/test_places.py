@@ -8,6 +8,7 @@ import sys
 import tempfile
 from pathlib import Path
 
+import pandas as pd
 import pytest
 from processes import free_port, running, wait_until
 
@@ -50,6 +51,7 @@ def test_cluster():
             with running(find_program(), "worker", f"--data={data}/w", "--name=w1", f"--join={address}", f"--token={token}", *flags):
                 wait_until(lambda: b"READY" in call("nodes"))
                 assert run_and_get_node() == "w1"
+                check_files_of_rows(None)
 
 
 def test_ssh(monkeypatch, capfd):
@@ -67,6 +69,24 @@ def test_ssh(monkeypatch, capfd):
         (prefix,) = volley.map(lambda _: sys.prefix, [1], environment="requirements.txt", on=on)
         assert "/host-cache/envs/" in prefix
         check_paths_into_project(on, capfd)
+        check_files_of_rows(on)
+
+
+def check_files_of_rows(on):
+    """The nodes lack pyarrow, so a script hands in a prepared part for each record, with one file."""
+    Path("parts").mkdir()
+    for word in ("fox", "hen"):
+        pd.DataFrame({"card": [f"cards/{word}"]}).to_parquet(f"parts/{word}.bin")
+    Path("card.sh").write_text(
+        """cat parts/$1.bin > "$VOLLEY_PART"; printf '{"row": 0, "path": "cards/%s", "size": 3}\\n%s' $1 $1 > "$VOLLEY_PART.files" """
+    )
+    results = {"to": "table", "writer": "tasks", "files": ["cards"]}
+    Path("words.csv").write_text("word\nfox\nhen\n")
+    keys = {"name": "cards", "map": {"over": "words.csv"}, "run": "sh card.sh {word}", "inputs": ["parts"], "results": results}
+    for reused in (0, 1):
+        assert volley.run(keys, on=on).progress.reused == reused
+        assert {Path(path).read_text() for path in pd.read_parquet("table")["card"]} == {"fox", "hen"}
+        os.remove("cards/hen")
 
 
 def check_plan_before_probe(host, capfd):

@@ -60,12 +60,13 @@ var layers = []layer{
 	{folder: "internal/job/flow", allow: []string{"proto", "sharding", "internal", "internal/job/inputdiff", "internal/job/binding", "internal/job/project"}, reason: "pure: the rules of flows, for job files and the coordinator"},
 	{folder: "internal/data/dataset/remote", allow: []string{"sharding", "internal"}, reason: "it knows buckets and objects, and no job"},
 	{folder: "internal/data/destination", allow: []string{"internal", "internal/data/dataset/remote"}, reason: "it writes files, and knows no job"},
+	{folder: "internal/data/rowfiles", allow: []string{"proto", "internal", "internal/data/destination"}, reason: "it carries the files of a part, and knows no table"},
 	{folder: "internal/data/delivery", allow: []string{"proto", "internal", "internal/data/destination"}, reason: "it is given the files for a project, and knows no client"},
 	{
 		folder: "internal/data/dataset", allow: []string{"internal/data/parquetpart", "proto", "sharding", "internal", "internal/data/dataset/remote"},
 		reason: "the records of a map are the same for client, coordinator and worker; it knows none of them",
 	},
-	{folder: "internal/data/tablefolder", allow: []string{"internal/data/export", "proto", "sharding", "internal/data/inventory", "internal/data/parquetpart", "internal", "internal/data/destination", "internal/data/dataset"}, reason: "it gets rows, and knows no coordinator"},
+	{folder: "internal/data/tablefolder", allow: []string{"internal/data/export", "proto", "sharding", "internal/data/inventory", "internal/data/parquetpart", "internal", "internal/data/destination", "internal/data/rowfiles", "internal/data/dataset", "internal/data/dataset/remote"}, reason: "it gets rows, and knows no coordinator"},
 	{folder: "internal/data/partrows", allow: []string{"internal/data/export", "proto", "sharding", "internal", "internal/data/parquetpart", "internal/data/tablefolder"}, reason: "it gets a listing, and makes no call"},
 	{folder: "internal/job/pyenv", allow: []string{"proto", "sharding", "internal", "internal/job/project"}, reason: "it describes a Python environment, and knows no job file"},
 	{folder: "internal/job/launcher", allow: []string{"proto", "sharding", "internal"}, reason: "the client warns of what the worker will find"},
@@ -79,7 +80,7 @@ var layers = []layer{
 		reason: "commands and the embedded coordinator compare what tasks have missed with the project",
 	},
 	{
-		folder: "internal/job/jobfile", allow: []string{"internal/job/batchscript", "internal/job/batchstep", "internal/job/missedreads", "internal/job/launcher", "internal/job/bestpoints", "internal/data/export", "internal/job/configfile", "internal/job/wandb", "internal/job/tpe", "proto", "internal/data/delivery", "internal/data/inventory", "sharding", "internal", "internal/job/resumeargs", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/job/pyenv", "internal/data/destination", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
+		folder: "internal/job/jobfile", allow: []string{"internal/job/batchscript", "internal/job/batchstep", "internal/job/missedreads", "internal/job/launcher", "internal/job/bestpoints", "internal/data/export", "internal/job/configfile", "internal/job/wandb", "internal/job/tpe", "proto", "internal/data/delivery", "internal/data/inventory", "sharding", "internal", "internal/job/resumeargs", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/job/pyenv", "internal/data/destination", "internal/data/rowfiles", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
 		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
 	},
 	{folder: "internal/job/query", allow: []string{"internal/data/export", "proto", "sharding", "internal"}, reason: "results in, results out; it makes no call"},
@@ -350,7 +351,7 @@ var layers = []layer{
 		folder: "worker/supervisor", allow: []string{"proto", "internal", "worker/proctree", "worker/internal/pystack", "worker/runner", "worker/spool"},
 		reason: "it runs processes for an agent, and knows no job",
 	},
-	{folder: "worker/internal/outputfiles", allow: []string{"proto", "internal/data/chunkstream", "internal", "internal/data/destination", "internal/data/dataset/remote", "internal/data/tablefolder", "internal/job/outputpaths"}, reason: "it saves files, and knows no process"},
+	{folder: "worker/internal/outputfiles", allow: []string{"proto", "internal/data/chunkstream", "internal", "internal/data/destination", "internal/data/dataset/remote", "internal/data/rowfiles", "internal/data/tablefolder", "internal/job/outputpaths"}, reason: "it saves files, and knows no process"},
 	{
 		folder: "worker/saver", allow: []string{"proto", "worker/stage", "internal", "internal/job/resumeargs", "internal/job/outputpaths", "worker/internal/outputfiles", "worker/checkpoint"},
 		reason: "it decides when a directory is saved, and knows no slot, process or session",
@@ -393,7 +394,7 @@ var layers = []layer{
 	{
 		folder: "worker/executor",
 		allow: []string{
-			"proto", "sharding", "internal", "internal/job/resumeargs", "internal/data/destination", "internal/job/outputpaths", "internal/job/configfile", "internal/job/wandb", "worker/internal/outputfiles", "internal/data/dataset", "internal/data/dataset/remote", "worker/fetch",
+			"proto", "sharding", "internal", "internal/job/resumeargs", "internal/data/destination", "internal/data/rowfiles", "internal/job/outputpaths", "internal/job/configfile", "internal/job/wandb", "worker/internal/outputfiles", "internal/data/dataset", "internal/data/dataset/remote", "worker/fetch",
 			"worker/runner", "worker/sandbox", "worker/supervisor", "worker/proctree", "worker/output", "worker/logs", "worker/stage", "worker/workdir", "worker/script", "worker/internal/answers", "worker/internal/taskproxy", "worker/internal/taskreads", "worker/internal/taskdir",
 			"worker/selfreport", "worker/inputcheck", "worker/retention", "worker/diskspace", "worker/internal/taskdisk", "worker/tasksocket", "worker/tasksample", "worker/limit", "worker/internal/taskmetrics",
 			"worker/internal/metricfiles", "worker/warm", "worker/saver", "worker/checkpoint", "worker/multinode", "worker/peer", "worker/devices", "worker/gpu", "worker/core", "worker/records",

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/volley-batch/volley/internal/data/rowfiles"
 	"github.com/volley-batch/volley/internal/data/rows"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/internal/outputfiles"
@@ -86,6 +87,9 @@ func (p *partStager) stageChecked(ctx context.Context, path string, check func(r
 	}
 	if err != nil {
 		return none, fmt.Errorf("the program's part: %w", err)
+	}
+	if err := part.ReadFiles(rowfiles.FoldersOf(p.job.Spec), file.Rows()); err != nil {
+		return none, fmt.Errorf("the files of the program's part: %w", err)
 	}
 	if file.Rows() == 0 {
 		return none, nil

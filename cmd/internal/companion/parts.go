@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/destination"
+	"github.com/volley-batch/volley/internal/data/rowfiles"
 	"github.com/volley-batch/volley/internal/data/tablefolder"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -27,7 +28,7 @@ func TableOptions(ctx context.Context, c *client.Client, user string, spec *voll
 	return o, err
 }
 
-// SeesTable reports whether a job's results.to is, for its companion, the folder that the user means.
+// SeesTable reports whether a job's results.to and results.files are, for its companion, the folders that the user means.
 func SeesTable(ctx context.Context, spec *volleyv1.JobSpec) bool {
 	table := spec.GetResults()
 	// Only the commands of a .volley directory set base_env, and its companions are on their machine.
@@ -35,7 +36,7 @@ func SeesTable(ctx context.Context, spec *volleyv1.JobSpec) bool {
 		return true
 	}
 	if table.GetFolderId() != "" {
-		return tablefolder.HasMarker(ctx, table.GetTo(), table.GetFolderId())
+		return tablefolder.HasMarker(ctx, table.GetTo(), table.GetFolderId()) && rowfiles.FoldersOf(spec).AreVisible()
 	}
 	// No client has opened the table: the job is a schedule's, or the path has a value that was not known then.
 	for _, dir := range []string{spec.GetSubmitDir(), filepath.Dir(table.GetTo())} {
@@ -101,6 +102,7 @@ func publisherOptions(ctx context.Context, c *client.Client, job string, d *voll
 	t := Task{Job: job, User: d.GetJob().GetUser(), Spec: d.GetSpec(), Client: c}
 	o.Options, o.SubmittedAt = tableOptions(t), d.GetJob().GetCreatedAt()
 	o.Adds = d.GetSpec().GetResults().GetAdds()
+	o.FolderID = d.GetSpec().GetResults().GetFolderId()
 	if o.Job, err = strconv.ParseUint(d.GetJob().GetId(), 10, 64); err != nil {
 		return o, err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/destination"
 	"github.com/volley-batch/volley/internal/data/export"
+	"github.com/volley-batch/volley/internal/data/rowfiles"
 	"github.com/volley-batch/volley/internal/data/tablefolder"
 	"github.com/volley-batch/volley/internal/job/builtin"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -107,7 +108,8 @@ func writeUntilColumnsChange(ctx context.Context, t Task) error {
 func tableOptions(t Task) tablefolder.Options {
 	o := tablefolder.Options{
 		To: t.Spec.GetResults().GetTo(), Format: export.Format(t.Spec.GetResults().GetFormat()), JobName: t.Spec.GetName(), JobID: t.Job,
-		IsSlotUser: os.Getenv(destination.SlotUserVariable) != "",
+		FileFolders: rowfiles.FoldersOf(t.Spec),
+		IsSlotUser:  os.Getenv(destination.SlotUserVariable) != "",
 		CheckLease: func(ctx context.Context) error {
 			_, err := t.Client.Describe(ctx, false, t.Job) // any call needs the lease
 			return err

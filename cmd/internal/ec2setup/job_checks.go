@@ -129,6 +129,7 @@ func listBucketUses(spec *volleyv1.JobSpec) (uses []bucketUse) {
 		addUses(programMayUse, urlInText.FindAllString(strings.Join(texts, " "), -1)...)
 	}
 	addUses(submitterWrites, spec.GetOutputs().GetTo(), spec.GetResults().GetTo())
+	addUses(submitterWrites, spec.GetResults().GetFileFolders()...)
 	return uses
 }
 

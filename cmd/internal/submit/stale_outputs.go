@@ -46,7 +46,7 @@ func staleOutputWarning(reader string, read []string, writer string) *volleyv1.F
 
 // destinationsOf returns globs for the files in a job's outputs.to and results.to.
 func destinationsOf(spec *volleyv1.JobSpec) (globs []string) {
-	globs = []string{spec.GetResults().GetTo()}
+	globs = append(outputpaths.ListFileFolders(spec), spec.GetResults().GetTo())
 	if outputs, err := outputpaths.Parse(spec); err == nil && outputs != nil {
 		paths := outputs.Globs()
 		for _, name := range paths.Names {

@@ -138,6 +138,7 @@ func (t tableOpener) openTable(ctx context.Context, spec *volleyv1.JobSpec) (war
 		return nil, fmt.Errorf("results.to: %w", err)
 	}
 	spec.Results.FolderId, spec.Results.Inventory = opened.FolderID, opened.Inventory.Encode()
+	spec.Results.FileFolderInodes = opened.FileFolderInodes
 	if len(opened.Foreign) > 0 {
 		text := fmt.Sprintf("%s has other Parquet files, which stay, and which readers will take for parts of the table: %s", o.To, render.FirstNames(opened.Foreign))
 		warnings = append(warnings, finding.TableHasOtherFiles.New(o.To, text))

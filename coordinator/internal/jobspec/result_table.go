@@ -24,6 +24,15 @@ func checkResultTable(spec *volleyv1.JobSpec) error {
 	case table.GetAdds() && !table.GetWrittenByTasks():
 		return request.Invalid("results.add is for a table that the tasks write")
 	}
+	for _, folder := range table.GetFileFolders() {
+		hasStart := destination.IsURL(folder) || filepath.IsAbs(folder) || filepath.IsAbs(spec.GetSubmitDir())
+		if folder == "" || destination.Check(folder) != nil || !hasStart {
+			return request.Invalid("results.files %q: want an s3:// URL, an absolute path, or a path from submit_dir", request.Clip(folder))
+		}
+	}
+	if why := inventory.WhyFilesCannotBeStored(table); why != "" {
+		return request.Invalid("results.files: %s", why)
+	}
 	if why := inventory.WhyTasksCannotWrite(spec); why != "" {
 		return request.Invalid("results.writer: %s", why)
 	}

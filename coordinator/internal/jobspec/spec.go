@@ -8,6 +8,7 @@ import (
 	"math"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -583,7 +584,8 @@ func CheckSecrets(spec *volleyv1.JobSpec) error {
 			v.GetName() == remote.CredentialsSecret && remote.IsURL(spec.GetResults().GetTo()) ||
 			v.GetName() == sharding.PackageSettingsSecret && spec.GetEnvironment() != nil ||
 			v.GetName() == imagespec.LoginSecret && spec.GetContainer().GetImage().GetRepository() != ""
-		if err := checkVariable("secrets", n, v.GetName()); err != nil && !forWorker {
+		isForFiles := v.GetName() == remote.CredentialsSecret && slices.ContainsFunc(spec.GetResults().GetFileFolders(), remote.IsURL)
+		if err := checkVariable("secrets", n, v.GetName()); err != nil && !forWorker && !isForFiles {
 			return err
 		}
 		maxBytes := maxSecret

@@ -44,6 +44,8 @@ type outputChecker struct {
 	joinedJob string
 	// hasLostRows says that some job's rows were not in the table.
 	hasLostRows bool
+	// hasRowFiles says that the new job has results.files.
+	hasRowFiles bool
 	// lacksWritten says that leftFiles has found incomplete results.
 	lacksWritten bool
 
@@ -123,6 +125,9 @@ func (c *outputChecker) searchFor(ctx context.Context, digests [][]byte) [][]byt
 
 // lostReason is the reason of a plan for what the checker has found, with a number.
 func (c *outputChecker) lostReason() string {
+	if c.hasLostRows && c.hasRowFiles {
+		return lostFilesReason
+	}
 	if c.hasLostRows {
 		return lostRowsReason
 	}

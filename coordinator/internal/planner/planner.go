@@ -149,7 +149,8 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 	}
 	now.outputs = &outputChecker{
 		engine: pl.engine, blobs: pl.maps.blobs, findLost: pl.findLost, mayBeFused: slices.ContainsFunc(jobs, hasTarget), isLost: map[string]bool{},
-		left: &leftFiles{planner: pl, now: now, takeable: map[uint64]*sharding.Set{}},
+		left:        &leftFiles{planner: pl, now: now, takeable: map[uint64]*sharding.Set{}},
+		hasRowFiles: len(p.Spec.GetResults().GetFileFolders()) > 0,
 	}
 	if now.outputs.table, err = readInventory(p.Spec); err != nil {
 		return nil, err

@@ -23,6 +23,7 @@ import (
 
 const (
 	lostRowsReason     = "the rows of %d of them are not in the table's folder"
+	lostFilesReason    = "the rows or the files of %d of them are gone, or were replaced"
 	unknownRowsWarning = "the table does not say which records %s came from, as with volley 0.4.0 once its job is gone, or with one result " +
 		"for a whole shard: they cannot be reused, and are set aside"
 )

@@ -3,9 +3,32 @@
 package inventory
 
 import (
+	"fmt"
+	"slices"
+	"strings"
+
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
+
+// maxFileFolders bounds ResultTable.file_folders.
+const maxFileFolders = 64
+
+// WhyFilesCannotBeStored says for users why a table cannot have its `results.files`; empty: it can, or has none.
+func WhyFilesCannotBeStored(table *volleyv1.ResultTable) string {
+	isLocal := func(place string) bool { return !strings.HasPrefix(place, "s3://") }
+	switch folders := table.GetFileFolders(); {
+	case len(folders) == 0:
+		return ""
+	case !table.GetWrittenByTasks():
+		return "files belong to the rows that tasks write, so add `writer: tasks`"
+	case len(folders) > maxFileFolders:
+		return fmt.Sprintf("it has %d folders, and at most %d are allowed", len(folders), maxFileFolders)
+	case !isLocal(table.GetTo()) && slices.ContainsFunc(folders, isLocal):
+		return "the table is in S3, so its files need an s3:// prefix too"
+	}
+	return ""
+}
 
 // WhyTasksCannotWrite says for users why a job cannot have `results.writer: tasks`; empty: it can, or does not ask to.
 func WhyTasksCannotWrite(spec *volleyv1.JobSpec) string {

@@ -19,7 +19,8 @@ var errDamaged = errors.New("the inventory of the table is damaged, or is from a
 type Inventory struct {
 	// Parts are those that tasks have written, by id.
 	Parts map[uint64]Part
-	// OtherRows counts the rows that `writer: volley` has written, and those of parts that a user has changed.
+	// OtherRows counts the rows that `writer: volley` has written, those of parts that a user has changed, and those
+	// that have lost their files.
 	OtherRows uint64
 }
 

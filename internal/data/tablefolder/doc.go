@@ -27,6 +27,7 @@
 //	_volley/aside/….NAME.whole       a part of a Writer that a run has dropped, beside its receipt
 //	_volley/aside/….NAME.kept        a dropped file that Volley may not delete
 //	_volley/digests/ID-TAIL.xxh64    the digest of a part above 16 KiB, from the worker or publisher that has made it
+//	_volley/files/ID-TIME.list       the files that belong to a part's rows, and when their job was submitted
 //	_volley/manifest.json            the rows that each file had at the last look, and the index
 //
 // The coordinator's receipts say which rows belong to the table, and each file says which it has: a part that was
@@ -56,6 +57,24 @@
 //
 // Rows that leave the table become a file of their own, with a new id, so that no part is ever merged. A later run or
 // [Restore] moves that file back. splitExpired in aside.go says for how long it is kept.
+//
+// # Files that belong to rows
+//
+// With ResultTable.file_folders, rows name files outside the table (package rowfiles). A path may be written again for
+// another row, after an edit or for a changed record. So whoever writes the files of a part first writes their list, with
+// the row and a hash of each ([AnnounceFiles], and unpack in file_keeper.go).
+//
+// A submit leaves a row out of the inventory if one of its files is missing, or if a later job or another row of its job has
+// announced other content for that path (findLostRows in file_audit.go). That covers a killed run and an edit that is
+// undone, and no file is read. A file that the user has changed thus stays until its record runs again. The exception is
+// an object that belongs to a local table. A worker that does not see the table writes it before its list arrives, so an
+// object with another size counts as replaced.
+//
+// A publisher that finishes fails if two rows of the table have different contents for one path. A list goes when its
+// part is gone, unless it shows that a file of another part was replaced. The files themselves are never deleted.
+//
+// Both checks read all lists, and sort 29 bytes for each file in a temporary file (pathSorter in path_sorter.go). A submit
+// also asks the file system for each local file, and lists the prefixes in S3.
 //
 // # Files that a user has changed
 //

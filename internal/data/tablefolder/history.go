@@ -28,10 +28,10 @@ type History struct {
 }
 
 // readHistory compares the records of o.Spec with those of the runs. The footers of l were read.
-func readHistory(ctx context.Context, o *Options, l *listing, runs []*run) (*History, error) {
+func readHistory(ctx context.Context, o *Options, l *listing, runs []*run, reusableFiles []*partFile) (*History, error) {
 	h := &History{}
 	runs = slices.DeleteFunc(slices.Clone(runs), func(r *run) bool { return r.spec == nil })
-	reusable := indexFiles(slices.Concat(l.files, listReusableAside(l.aside)))
+	reusable := indexFiles(reusableFiles)
 	published := indexFiles(l.listPublished())
 	known := rowSets{}
 	hasUnmatchedRecords := false

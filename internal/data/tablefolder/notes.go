@@ -89,7 +89,11 @@ func makeOwnFolders(o *Options) error {
 	if destination.IsURL(o.To) {
 		return nil
 	}
-	for _, name := range []string{stagingFolder, runFolder, identityFolder, asideFolder, digestFolder} {
+	names := []string{stagingFolder, runFolder, identityFolder, asideFolder, digestFolder}
+	if !o.FileFolders.IsEmpty() {
+		names = append(names, fileListFolder)
+	}
+	for _, name := range names {
 		if err := destination.MakeSharedFolder(destination.Join(o.To, name), o.IsSlotUser); err != nil {
 			return err
 		}

@@ -24,6 +24,8 @@ type Opened struct {
 	// FolderID is for HasMarker. Each submit has its own, so that an earlier copy of the folder does not pass for it.
 	FolderID  string
 	Inventory *inventory.Inventory
+	// FileFolderInodes is for ResultTable.
+	FileFolderInodes []uint64
 	// History is nil unless Options.Spec has records.
 	History *History
 	// Foreign are the names of Parquet files that are no parts. They are never deleted.
@@ -96,8 +98,12 @@ func readTableState(ctx context.Context, o *Options) (*Opened, error) {
 		sortNewestFirst(runs)
 	}
 	l.manifest.update(l, runs)
+	reusable, rowsWithoutFiles, err := l.listReusable(ctx, o)
+	if err != nil {
+		return nil, err
+	}
 	if dataOf(o.Spec) != nil {
-		opened.History, err = readHistory(ctx, o, l, runs)
+		opened.History, err = readHistory(ctx, o, l, runs, reusable)
 		if err != nil {
 			return nil, err
 		}
@@ -117,8 +123,9 @@ func readTableState(ctx context.Context, o *Options) (*Opened, error) {
 	if len(l.files) > 0 && note.Owner != nil && !note.isOwnedBy(o) {
 		opened.AdoptedFrom = note.Owner.describeJob(note.JobName)
 	}
+	opened.Inventory.OtherRows += rowsWithoutFiles
 	parts := opened.Inventory.Parts
-	for _, f := range slices.Concat(l.files, listReusableAside(l.aside)) {
+	for _, f := range reusable {
 		if before, ok := parts[f.id]; f.rows != nil && (!ok || f.rows.Len() > before.Rows.Len()) {
 			parts[f.id] = inventory.Part{Rows: f.rows, IsPublished: f.isPublished}
 		}
@@ -139,6 +146,10 @@ func Open(ctx context.Context, o Options) (*Opened, error) {
 		if err := storeRun(ctx, &o, r, r.message); err != nil {
 			return nil, err
 		}
+	}
+	opened.FileFolderInodes, err = o.FileFolders.Make(o.IsSlotUser)
+	if err != nil {
+		return nil, err
 	}
 	removeOldMarkers(ctx, o.To)
 	opened.FolderID = fmt.Sprintf("%d-%.16s", time.Now().UnixMilli(), rand.Text())

@@ -84,6 +84,14 @@ func parsePartFile(dir string, e destination.Entry, isPublished bool) *partFile 
 
 func (f *partFile) name() string { return path.Base(f.path) }
 
+// originalID is the id that its rows had in the table.
+func (f *partFile) originalID() uint64 {
+	if f.aside != nil {
+		return f.aside.origin
+	}
+	return f.id
+}
+
 func (f *partFile) isKept() bool { return f.whole != nil && f.whole.isKept }
 
 func (f *partFile) isWriterPart() bool { return f.whole != nil && f.whole.isWriterPart() }

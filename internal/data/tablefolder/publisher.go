@@ -33,6 +33,8 @@ type PublisherOptions struct {
 	Job uint64
 	// Adds is ResultTable.adds.
 	Adds bool
+	// FolderID is ResultTable.folder_id.
+	FolderID string
 	// Download writes a part that was stored like an output. The error for a lost one wraps fs.ErrNotExist.
 	Download func(ctx context.Context, digest []byte, w io.Writer) error
 	// MayStillPublish reports whether what the job with another number has staged may yet be needed.
@@ -69,16 +71,20 @@ type Publisher struct {
 	listing  *listing
 	whole    wholeFilePlan
 	replaced replacement
+
+	fileKeeper fileKeeper
 }
 
 // NewPublisher touches no file yet.
 func NewPublisher(o PublisherOptions) *Publisher {
 	o.RunCache = new(RunCache)
 	note := publisherNote{o.Owner.Cluster, o.Job, o.SubmittedAt}
-	return &Publisher{
+	p := &Publisher{
 		options: o, note: note, run: &run{id: note.runID(), message: new(volleyv1.TableRun)}, unwritten: new(volleyv1.TableRun),
 		parts: map[uint64]*tablePart{}, changed: map[uint64]*tablePart{}, writes: make(chan struct{}, min(maxWritesAtOnce, runtime.GOMAXPROCS(0))),
 	}
+	p.fileKeeper = fileKeeper{options: &p.options.Options, submittedAt: timeOfSubmit(o.FolderID), checkTurn: p.checkTurn}
+	return p
 }
 
 // AddRows takes a message of FollowParts.
@@ -190,6 +196,9 @@ func (p *Publisher) Finish(ctx context.Context) error {
 		return err
 	}
 	if err := p.removeOldRecords(ctx, parts); err != nil {
+		return err
+	}
+	if err := p.fileKeeper.finish(ctx, parts, p.listing); err != nil {
 		return err
 	}
 	return p.checkTurn(ctx)
@@ -411,8 +420,9 @@ func (p *Publisher) writeRun(ctx context.Context) error {
 
 // publishPart makes the wanted rows of the chosen file the only ones of its part in the table. schema may be nil.
 func (p *Publisher) publishPart(ctx context.Context, t *tablePart, schema *parquetpart.Schema) (err error) {
+	err = p.settleFiles(ctx, t)
 	needsNewForm := schema != nil && (!schema.Equal(t.chosen.schema) || t.chosen.hasRareEncodings)
-	if t.hasExtraRows() || needsNewForm {
+	if err == nil && (t.hasExtraRows() || needsNewForm) {
 		err = p.rewritePart(ctx, t, schema)
 	}
 	if err == nil {
@@ -425,6 +435,22 @@ func (p *Publisher) publishPart(ctx context.Context, t *tablePart, schema *parqu
 		return fmt.Errorf("%w: run the job file or script again, which computes only what is missing", err)
 	}
 	return err
+}
+
+// settleFiles puts the files of a part's rows, and their list, in place before the rows enter the table.
+func (p *Publisher) settleFiles(ctx context.Context, t *tablePart) error {
+	switch {
+	case t.chosen.isPublished:
+		return nil
+	case t.chosen.aside != nil:
+		return p.fileKeeper.copyLists(ctx, t.chosen)
+	}
+	return p.fileKeeper.unpack(ctx, t.chosen, &t.wanted, func(part io.Reader) error {
+		return p.stageFile(ctx, t, func(w io.Writer) error {
+			_, err := io.Copy(w, part)
+			return err
+		})
+	})
 }
 
 func (p *Publisher) rewritePart(ctx context.Context, t *tablePart, schema *parquetpart.Schema) error {

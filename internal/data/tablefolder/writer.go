@@ -18,6 +18,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/destination"
 	"github.com/volley-batch/volley/internal/data/export"
+	"github.com/volley-batch/volley/internal/data/rowfiles"
 	"github.com/volley-batch/volley/internal/text/spelling"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -58,6 +59,8 @@ type Options struct {
 	// Spec is that of the job, for Open and Inspect. HasProgramOf compares it with the spec of a TableRun.
 	Spec         *volleyv1.JobSpec
 	HasProgramOf func(described *volleyv1.JobSpec) bool
+	// FileFolders are those of the job, also for a Publisher.
+	FileFolders rowfiles.Folders
 	// HasOtherSource, unless nil, reports whether a run has read its records from elsewhere than Spec does.
 	HasOtherSource func(described *volleyv1.JobSpec) bool
 	// IsRenamedFrom reports whether Volley would have given the job another name with another path to the same table.

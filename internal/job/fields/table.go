@@ -362,6 +362,8 @@ var table = []message{
 		{"inventory", 9, nobody, incidental, ""},
 		{"adds", 10, both, 0, "results.add"},
 		{"history", 6, nobody, incidental, ""},
+		{"file_folders", 11, both, 0, "results.files"},
+		{"file_folder_inodes", 11, nobody, incidental, ""},
 	}},
 	{"TableHistory", []row{
 		{"runs", 6, nobody, 0, ""},
@@ -375,6 +377,7 @@ var table = []message{
 		{"for_parts", 9, worker, 0, ""},
 		{"probes_node", 9, worker, 0, ""},
 		{"chooses_points", 10, both, 0, ""},
+		{"for_files", 11, both, 0, ""},
 	}},
 	{"BatchScript", []row{
 		{"text", 11, nobody, 0, ""},

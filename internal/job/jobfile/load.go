@@ -24,6 +24,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/table"
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/job/bestpoints"
+	"github.com/volley-batch/volley/internal/job/outputpaths"
 	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -402,6 +403,7 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string, variab
 	dir.variables = variables
 	dir.records = l.data.dataSet()
 	dir.resultTable = l.Spec.GetResults().GetTo()
+	dir.fileFolders = outputpaths.ListFileFolders(l.Spec)
 	inputs := &inputSet{projectDir: dir, report: l.report, items: map[string]*inputItem{}}
 	if err := (layoutFinder{newProgramInputs(inputs, l.Spec, l.data)}).findStartDir(ctx, root); err != nil {
 		return nil, err
@@ -498,6 +500,10 @@ func (l *loader) loadCredentials(ctx context.Context, root *node) {
 	}
 	if n == nil && remote.IsURL(l.Spec.GetResults().GetTo()) {
 		path, n = "results.to", root.get("results").get("to")
+	}
+	if n == nil && slices.ContainsFunc(l.Spec.GetResults().GetFileFolders(), remote.IsURL) {
+		path = "results.files"
+		n = root.get("results").get("files")
 	}
 	if n == nil || l.report.failed() {
 		return

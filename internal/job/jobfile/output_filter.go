@@ -30,6 +30,7 @@ type outputFilter struct {
 // newOutputFilter checks the outputs of a job whose points or records are known. data may be nil.
 func newOutputFilter(ctx context.Context, r *report, spec *volleyv1.JobSpec, root *node, data *mapData, base string) outputFilter {
 	f := outputFilter{base: base, fromJobs: jobInputGlobs(spec, base), delivered: readLedger(spec, r.late)}
+	f.globs = outputpaths.ListFileFolders(spec)
 	if spec.GetOutputs() == nil || r.failed() {
 		return f
 	}

@@ -44,6 +44,8 @@ type projectDir struct {
 	inPlace bool
 	// resultTable is results.to, whose parts are never inputs.
 	resultTable string
+	// fileFolders are results.files. A file in one is an input only if the job names it.
+	fileFolders []string
 	// isMap says that tasks report rows in results.jsonl.
 	isMap bool
 	// records are those of a map; nil: it has none. A file that their cells name is an input only by its own name.
@@ -145,8 +147,11 @@ func (pd *projectDir) isVolleyState(abs string) bool {
 	return ok && !strings.HasPrefix(below, "worker/work/") || pd.isPartOfResults(abs)
 }
 
-// isPartOfResults reports whether a path is written for results.to. Other files in that folder count as anywhere.
+// isPartOfResults reports whether a path is written for `results`. Other files in the table's folder count as anywhere.
 func (pd *projectDir) isPartOfResults(abs string) bool {
+	if slices.Contains(pd.fileFolders, abs) {
+		return true
+	}
 	below, ok := strings.CutPrefix(abs, pd.resultTable+"/")
 	name, _, _ := strings.Cut(below, "/")
 	return ok && pd.resultTable != "" && tablefolder.IsOwnName(name)

@@ -12,6 +12,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/inventory"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 var partFormats = []string{string(export.Parquet), string(export.JSONL)}
@@ -50,6 +51,11 @@ var resultTableFields = []field[*volleyv1.ResultTable]{
 		key: "add", typ: "bool", def: "false", example: "add: false",
 		doc:  "With `writer: tasks`: the job replaces only the rows of its own records, and leaves all others. `map.key` says which records are the same.",
 		read: func(d *decoder, n *node, path string, t *volleyv1.ResultTable) { t.Adds = d.boolean(n, path) },
+	},
+	{
+		key: "files", typ: "[path | URL]", example: "files: []",
+		doc:  "With `writer: tasks`: the folders or `s3://` prefixes for files that belong to rows, as `to_files=` of `map_batches` makes them: see docs/reference/maps.md.",
+		read: readFileFolders,
 	},
 }
 
@@ -99,7 +105,15 @@ func resolveResultTable(r *report, spec *volleyv1.JobSpec, root *node) {
 	if table.GetAdds() && !table.GetWrittenByTasks() {
 		r.errorf(root.get("results").get("add"), "results.add", "add `writer: tasks`, or remove it", "results.add is for a table that the tasks write")
 	}
-	if why := inventory.WhyTasksCannotWrite(spec); why != "" {
+	if over != "" {
+		over = resolve(over)
+	}
+	checkFileFolders(r, spec, root.get("results").get("files"), over)
+	switch why := inventory.WhyTasksCannotWrite(spec); {
+	case table.GetWrittenByTasks() && sharding.HasRecordOutputs(spec):
+		const hint = "return the content as a column, and name that in to_files= of map_batches, or its folder in results.files"
+		r.errorf(root.get("outputs"), "outputs", hint, "records cannot have `outputs` if tasks write the table")
+	case why != "":
 		r.errorf(root.get("results").get("writer"), "results.writer", "without `writer`, volley writes the rows that tasks report", "results.writer: %s", why)
 	}
 }

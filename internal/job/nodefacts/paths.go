@@ -33,6 +33,12 @@ func ObservePaths(ctx context.Context, spec *volleyv1.JobSpec) (facts []*volleyv
 	p, start := spec.GetProvenance(), provenance.AbsolutePath(spec, ".")
 	// Records count one by one, and the project by its inputs.
 	var own []string
+	for _, folder := range spec.GetResults().GetFileFolders() {
+		if !filepath.IsAbs(folder) {
+			folder = filepath.Join(spec.GetSubmitDir(), folder)
+		}
+		own = append(own, folder)
+	}
 	for _, path := range []string{spec.GetSpace().GetMap().GetOver(), spec.GetResults().GetTo(), spec.GetOutputs().GetTo()} {
 		if path != "" {
 			own = append(own, provenance.AbsolutePath(spec, path))

@@ -12,9 +12,10 @@ import (
 // ProjectGlobs returns absolute patterns for the places of a job's outputs, with base as the folder in which tasks start.
 // rewrite, which may be nil, replaces late placeholders.
 func ProjectGlobs(spec *volleyv1.JobSpec, base string, rewrite func(glob string) string) (globs []string) {
+	globs = ListFileFolders(spec)
 	templates, _ := Parse(spec) // Claim reports the error
 	if templates == nil {
-		return nil
+		return globs
 	}
 	paths := templates.Globs()
 	for _, name := range paths.Names {
@@ -30,4 +31,17 @@ func ProjectGlobs(spec *volleyv1.JobSpec, base string, rewrite func(glob string)
 		}
 	}
 	return globs
+}
+
+// ListFileFolders returns the absolute paths of the local folders in results.files.
+func ListFileFolders(spec *volleyv1.JobSpec) (paths []string) {
+	for _, folder := range spec.GetResults().GetFileFolders() {
+		switch {
+		case filepath.IsAbs(folder):
+			paths = append(paths, folder)
+		case !strings.HasPrefix(folder, "s3://"):
+			paths = append(paths, filepath.Join(spec.GetSubmitDir(), folder))
+		}
+	}
+	return paths
 }

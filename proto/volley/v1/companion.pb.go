@@ -88,6 +88,8 @@ type Companion struct {
 	ProbesNode bool `protobuf:"varint,740,opt,name=probes_node,json=probesNode,proto3" json:"probes_node,omitempty"`
 	// The job that it serves has Deferred.best_points.
 	ChoosesPoints bool `protobuf:"varint,1020,opt,name=chooses_points,json=choosesPoints,proto3" json:"chooses_points,omitempty"`
+	// The job that it serves has ResultTable.file_folders.
+	ForFiles      bool `protobuf:"varint,1310,opt,name=for_files,json=forFiles,proto3" json:"for_files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -164,6 +166,13 @@ func (x *Companion) GetChoosesPoints() bool {
 	return false
 }
 
+func (x *Companion) GetForFiles() bool {
+	if x != nil {
+		return x.ForFiles
+	}
+	return false
+}
+
 // A folder to which a job's results are written in parts while it runs.
 type ResultTable struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -185,9 +194,16 @@ type ResultTable struct {
 	Adds bool `protobuf:"varint,6,opt,name=adds,proto3" json:"adds,omitempty"`
 	// What the folder knew of its rows. It is set and dropped with `inventory`, and
 	// an older program may skip it.
-	History       *TableHistory `protobuf:"bytes,7,opt,name=history,proto3" json:"history,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	History *TableHistory `protobuf:"bytes,7,opt,name=history,proto3" json:"history,omitempty"`
+	// With written_by_tasks: the folders for files that belong to rows, spelled as
+	// the rows name them. Each is an s3:// URL, an absolute path, or a path that
+	// starts at submit_dir. At most 64.
+	FileFolders []string `protobuf:"bytes,1311,rep,name=file_folders,json=fileFolders,proto3" json:"file_folders,omitempty"`
+	// Set with folder_id: the inode of each of these folders, or 0 for a URL. A node
+	// that finds another one there does not see the user's folder.
+	FileFolderInodes []uint64 `protobuf:"varint,1312,rep,packed,name=file_folder_inodes,json=fileFolderInodes,proto3" json:"file_folder_inodes,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ResultTable) Reset() {
@@ -269,6 +285,20 @@ func (x *ResultTable) GetHistory() *TableHistory {
 	return nil
 }
 
+func (x *ResultTable) GetFileFolders() []string {
+	if x != nil {
+		return x.FileFolders
+	}
+	return nil
+}
+
+func (x *ResultTable) GetFileFolderInodes() []uint64 {
+	if x != nil {
+		return x.FileFolderInodes
+	}
+	return nil
+}
+
 // TableHistory says which records of a new job have rows in its table's folder.
 type TableHistory struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -338,7 +368,7 @@ var File_volley_v1_companion_proto protoreflect.FileDescriptor
 
 const file_volley_v1_companion_proto_rawDesc = "" +
 	"\n" +
-	"\x19volley/v1/companion.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xdb\x01\n" +
+	"\x19volley/v1/companion.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xff\x01\n" +
 	"\tCompanion\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12,\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x18.volley.v1.CompanionKindR\x04kind\x12\x14\n" +
@@ -347,7 +377,9 @@ const file_volley_v1_companion_proto_rawDesc = "" +
 	"\vprobes_node\x18\xe4\x05 \x01(\bB\x04\x80\xd3\x18\tR\n" +
 	"probesNode\x12,\n" +
 	"\x0echooses_points\x18\xfc\a \x01(\bB\x04\x80\xd3\x18\n" +
-	"R\rchoosesPoints\"\xf9\x01\n" +
+	"R\rchoosesPoints\x12\"\n" +
+	"\tfor_files\x18\x9e\n" +
+	" \x01(\bB\x04\x80\xd3\x18\vR\bforFiles\"\xd8\x02\n" +
 	"\vResultTable\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\x12\x16\n" +
 	"\x06format\x18\x02 \x01(\tR\x06format\x12.\n" +
@@ -356,7 +388,11 @@ const file_volley_v1_companion_proto_rawDesc = "" +
 	"\tinventory\x18\x05 \x01(\fB\x04\x80\xd3\x18\tR\tinventory\x12\x18\n" +
 	"\x04adds\x18\x06 \x01(\bB\x04\x80\xd3\x18\n" +
 	"R\x04adds\x121\n" +
-	"\ahistory\x18\a \x01(\v2\x17.volley.v1.TableHistoryR\ahistory\"h\n" +
+	"\ahistory\x18\a \x01(\v2\x17.volley.v1.TableHistoryR\ahistory\x12(\n" +
+	"\ffile_folders\x18\x9f\n" +
+	" \x03(\tB\x04\x80\xd3\x18\vR\vfileFolders\x123\n" +
+	"\x12file_folder_inodes\x18\xa0\n" +
+	" \x03(\x04B\x04\x80\xd3\x18\vR\x10fileFolderInodes\"h\n" +
 	"\fTableHistory\x12\x12\n" +
 	"\x04runs\x18\x01 \x03(\fR\x04runs\x12!\n" +
 	"\funknown_rows\x18\x02 \x01(\x04R\vunknownRows\x12!\n" +

@@ -37,6 +37,20 @@ func ListFolder(ctx context.Context, url string) (objects []Object, _ error) {
 	return objects, err
 }
 
+// WalkFolder calls visit with each object below a folder, in no order, until it returns an error.
+func WalkFolder(ctx context.Context, url string, visit func(Object) error) error {
+	bucket, prefix, err := splitURL(strings.TrimSuffix(url, "/") + "/")
+	if err != nil {
+		return err
+	}
+	var visitErr error
+	err = listPrefix(ctx, clientOf(ctx), bucket, prefix, false, func(o Object) bool {
+		visitErr = visit(o)
+		return visitErr == nil
+	})
+	return errors.Join(err, visitErr)
+}
+
 // OpenCurrent reads whatever version an object has now. It is not for URLs that another user has chosen.
 func OpenCurrent(ctx context.Context, url string) (body io.ReadCloser, err error) {
 	err = callForObject(ctx, "read", url, func(api *s3.Client, bucket, key *string, inRegion func(*s3.Options)) error {
