@@ -36,7 +36,7 @@ var scriptOperations = map[string]func(ctx context.Context, a *app, args []strin
 	"describe-warnings": describeWarningsForScript,
 	"run-sweep":         functionRun{}.run,
 	"run-map":           functionRun{isMap: true, sendsRows: true}.run,
-	"run-batches":       functionRun{isMap: true}.run,
+	"run-batches":       functionRun{isMap: true, isOfBatches: true}.run,
 	"run-calls":         functionRun{sendsOutput: true}.run,
 }
 

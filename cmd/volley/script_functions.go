@@ -47,6 +47,8 @@ type functionRun struct {
 	isMap bool
 	// sendsRows adds the events "rows" and "failures": record numbers, each followed by its row or error. They may repeat.
 	sendsRows bool
+	// isOfBatches is for volley.map_batches.
+	isOfBatches bool
 	// sendsOutput adds "taskStdout" and "taskStderr".
 	sendsOutput bool
 }
@@ -63,6 +65,9 @@ const keptColumnsFlag = "--kept-columns="
 func (r functionRun) run(ctx context.Context, a *app, args []string) error {
 	a.script.caller = volleyv1.JobCaller_JOB_CALLER_PYTHON_FUNCTION
 	a.warnings.Language = finding.PythonFunction
+	if r.isOfBatches {
+		a.warnings.Language = finding.PythonBatches
+	}
 	a.script.mapsFunction = r.isMap
 	if i := slices.Index(args, versionPartsFlag); i >= 0 {
 		if err := json.Unmarshal(<-a.script.Requests, &a.script.versionParts); err != nil {

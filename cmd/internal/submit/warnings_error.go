@@ -38,7 +38,7 @@ func (e *WarningsError) HowToGoOn(language finding.Language) string {
 	switch language {
 	case finding.Command:
 		return begin + "`" + e.joinKinds("--set warnings.%s=warn", " ") + "`"
-	case finding.Python, finding.PythonFunction:
+	case finding.Python, finding.PythonFunction, finding.PythonBatches:
 		return begin + "warnings={" + e.joinKinds(`"%s": "warn"`, ", ") + "}"
 	}
 	return begin + "`warnings: {" + e.joinKinds("%s: warn", ", ") + "}`"

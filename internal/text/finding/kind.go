@@ -33,6 +33,8 @@ type Kind struct {
 	Remedy, CommandRemedy, PythonRemedy string
 	// FunctionRemedy replaces PythonRemedy for calls such as volley.map. Unlike volley.run, they take keys of a job as arguments.
 	FunctionRemedy string
+	// BatchesRemedy replaces FunctionRemedy for volley.map_batches.
+	BatchesRemedy string
 	// Separator stands between text and remedy. Empty: "; ".
 	Separator string
 	// Edition2027 is the rule that `edition: 2027` gives it. Empty: none.

@@ -17,6 +17,7 @@ var (
 		Remedy:         deliverRemedy,
 		CommandRemedy:  deliverByFlagRemedy,
 		FunctionRemedy: deliverInCodeRemedy,
+		BatchesRemedy:  "to get such files, return their contents as a column, and name that in to_files=",
 		IsOnePerJob:    true,
 		Edition2027:    Ignore, // the job has turned outputs.written off
 	})

@@ -22,6 +22,8 @@ const (
 	// Python is for a script that runs a job file, or a dict with its keys.
 	Python
 	PythonFunction
+	// PythonBatches is for a function whose tasks write a table.
+	PythonBatches
 )
 
 // LanguageOf says how the user has written a job.
@@ -32,6 +34,9 @@ func LanguageOf(spec *volleyv1.JobSpec) Language {
 	case volleyv1.JobCaller_JOB_CALLER_PYTHON:
 		return Python
 	case volleyv1.JobCaller_JOB_CALLER_PYTHON_FUNCTION:
+		if spec.GetResults().GetWrittenByTasks() {
+			return PythonBatches
+		}
 		return PythonFunction
 	}
 	return JobFile
@@ -56,6 +61,8 @@ func ownRemedy(kind *Kind, language Language) string {
 		return ""
 	case language == Command:
 		return kind.CommandRemedy
+	case language == PythonBatches:
+		return cmp.Or(kind.BatchesRemedy, kind.FunctionRemedy, kind.PythonRemedy)
 	case language == PythonFunction:
 		return cmp.Or(kind.FunctionRemedy, kind.PythonRemedy)
 	}

@@ -22,7 +22,7 @@ func WantKind(tb testing.TB, kind *finding.Kind, list ...*volleyv1.Finding) *vol
 	if i < 0 {
 		tb.Fatalf("want a finding of the kind %s, got %v", kind.Name, list)
 	}
-	for _, match := range placeholderRE.FindAllStringSubmatch(kind.Remedy+kind.CommandRemedy+kind.PythonRemedy+kind.FunctionRemedy, -1) {
+	for _, match := range placeholderRE.FindAllStringSubmatch(kind.Remedy+kind.CommandRemedy+kind.PythonRemedy+kind.FunctionRemedy+kind.BatchesRemedy, -1) {
 		isGiven := slices.ContainsFunc(list[i].GetValues(), func(v *volleyv1.FindingValue) bool { return v.GetName() == match[1] })
 		if !isGiven && match[1] != "subject" {
 			tb.Errorf("a remedy of %s names %s, which %v lacks", kind.Name, match[0], list[i])
