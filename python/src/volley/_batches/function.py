@@ -7,6 +7,7 @@ import functools
 from typing import Any, NamedTuple
 
 from .._worker import is_callable_class
+from .file_patterns import FilePattern
 
 
 class BatchOptions(NamedTuple):
@@ -20,6 +21,7 @@ class BatchOptions(NamedTuple):
     threads: int | None = None
     in_flight: int | None = None
     limits: tuple[Any, ...] = ()
+    to_files: tuple[FilePattern, ...] = ()
 
 
 def unwrap_partial(function: Any) -> Any:

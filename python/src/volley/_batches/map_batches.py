@@ -26,6 +26,7 @@ from .._sending import Shipment, name_function, scratch_folder
 from .._tracebacks import hide_quoted_cause
 from .._warnings import Rules, collects_warnings, current_log
 from .._worker import is_callable_class
+from .file_patterns import list_folders, parse_patterns
 from .function import BatchLoader, BatchOptions, unwrap_partial
 from .libraries import LIBRARIES, require_libraries
 from .serve import serve_batches
@@ -46,6 +47,7 @@ def map_batches(
     source: Any,
     *,
     to: StrPath,
+    to_files: Mapping[str, StrPath] | None = None,
     add: bool = False,
     batch: int = 256,
     prepare: Callable[..., Any] | None = None,
@@ -83,11 +85,13 @@ def map_batches(
     `prepare_each` is a `prepare` for one record, which it gets as a dict. `fn` gets its results stacked.
     `index_column` names a new, kept column with the position of each record. `key` names the columns by which a record
     replaces the rows of an earlier one, in a run that adds to the table.
+    `to_files` stores columns of bytes as files, as with {"small": "thumbs/{stem}.jpg"}, and the table has their paths.
     """
     limits = tuple(_to_limits(needs.pop("limits", None) or []))
     exploded = explode if isinstance(explode, bool) else _to_names("explode", explode) or False
     kept = _add_index_column(_to_names("keep", keep), index_column)
     options = BatchOptions(batch, format, _to_names("columns", columns), kept, exploded, threads, in_flight, limits)
+    options = options._replace(to_files=parse_patterns(to_files))
     _check_options(options, errors)
     _check_prepare_each(prepare_each, prepare, format)
     refuse_foreign_arguments(needs, "map_batches")
@@ -112,6 +116,7 @@ def map_batches(
         space |= {"serve": True, "batch": batch} | ({"onError": "skip"} if errors == "skip" else {})
         needs = {"name": _name_job(table), **needs, "timeout": timeout, "reuse": _to_reuse(needs.get("reuse"), shipment.options)}
         own = {"map": space, "results": {"to": table, "writer": "tasks"} | ({"add": True} if add else {})}
+        own["results"] |= list_folders(options.to_files)
         entry = functools.partial(serve_batches, options=options)
         if dry_run:
             return shipment.preview("run-batches", own, needs, entry)
@@ -213,7 +218,10 @@ def _name_job(table: str) -> str:
 def _list_row_options(reuse: Any, options: BatchOptions) -> dict[str, object]:
     """Return the arguments that change the rows, by their names. Their order counts for reuse."""
     version = reuse.get("version") if isinstance(reuse, Mapping) else None
-    return {'reuse["version"]': version} | {name: getattr(options, name) for name in ("format", "columns", "keep", "explode")}
+    named = {name: getattr(options, name) for name in ("format", "columns", "keep", "explode")}
+    if options.to_files:  # an empty one would change the identity of existing maps
+        named["to_files"] = [(column, folder, [tuple(piece) for piece in pieces]) for column, folder, pieces in options.to_files]
+    return {'reuse["version"]': version} | named
 
 
 def _to_reuse(given: Any, row_options: dict[str, object]) -> Any:

@@ -11,6 +11,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from .columns import is_list
+from .row_files import FileArchive
 from .rows import Rows
 from .tensor_writer import TensorWriter, has_mostly_tensors
 from .writeback import Writeback
@@ -21,6 +22,8 @@ _PART_BYTES = 128 << 20
 _MIN_GROUP_BYTES, _MIN_GROUP_ROWS, _MAX_GROUP_BYTES = 2 << 20, 512, 8 << 20
 # Bounds the line that tells the worker of a part.
 _PART_RECORDS = 250_000
+# The records of a part wait until all its files are stored.
+_PART_FILES = 16_384
 # A batch takes about so much memory for each column, however few rows it has.
 _COLUMN_OVERHEAD_BYTES = 512
 # In a sample of this size, a column with up to 10,000 different labels most likely repeats one.
@@ -47,6 +50,8 @@ class PartFile:
     def __init__(self, folder: str, writeback: Writeback) -> None:
         self._writeback = writeback
         self._path = os.path.join(folder, os.urandom(8).hex())
+        self._archive = FileArchive(self._path)
+        self._row_count = 0
         self._schema: Any = None
         self._writer: Any = None
         self._runs: list[int] = []
@@ -55,10 +60,14 @@ class PartFile:
         self._group_rows = self._group_bytes = self._file_bytes = 0
 
     def accepts(self, rows: Rows) -> bool:
-        has_room = self._file_bytes < _PART_BYTES and len(self._counts) + len(rows.ids) <= _PART_RECORDS
+        is_full = self._file_bytes + self._archive.size >= _PART_BYTES or self._archive.count >= _PART_FILES
+        has_room = not is_full and len(self._counts) + len(rows.ids) <= _PART_RECORDS
         return has_room and (self._schema is None or not rows.table.num_rows or rows.table.schema == self._schema)
 
     def append(self, rows: Rows) -> None:
+        if rows.files:
+            self._archive.append(self._row_count, rows.files)
+        self._row_count += rows.table.num_rows
         append_runs(self._runs, rows.ids)
         self._counts += rows.counts or [1] * len(rows.ids)
         if rows.table.num_rows:

@@ -54,7 +54,7 @@ class PartWriter:
             self._changed.wait_for(lambda: self._queued_bytes < _QUEUE_BYTES or len(self._queue) < 2)
             if rows.table.num_rows:
                 rows = rows._replace(table=self._widen_table(rows.table))
-            self._queued_bytes += measure_memory(rows.table)
+            self._queued_bytes += _measure_rows(rows)
             self._enqueue(rows, may_wait=more_follow and self._queued_bytes < _QUEUE_BYTES / 2)
 
     def fail(self, errors: Mapping[int, str]) -> None:
@@ -93,6 +93,8 @@ class PartWriter:
     def _write_or_exit(self) -> None:
         try:
             self._write_parts()
+        except UnusableResult as error:
+            error.end_task()
         except pa.ArrowNotImplementedError as error:
             UnusableResult(f"the result cannot be stored as Parquet: {error}").end_task()
         except Exception as error:
@@ -130,8 +132,12 @@ class PartWriter:
                 part.append(rows)
             with self._changed:
                 self._queue.popleft()
-                self._queued_bytes -= measure_memory(rows.table) if rows else 0
+                self._queued_bytes -= _measure_rows(rows) if rows else 0
                 self._changed.notify_all()
+
+
+def _measure_rows(rows: Rows) -> int:
+    return measure_memory(rows.table) + sum(len(file.content) for file in rows.files)
 
 
 def _to_line(outcome: Rows | Mapping[int, str]) -> dict[str, Any]:

@@ -22,6 +22,7 @@ from .part_writer import PartWriter
 from .prefetcher import Prefetcher
 from .preparer import Prepared, Preparer
 from .reader import BatchReader
+from .row_files import move_to_files
 from .rows import Records, to_rows
 from .stage_clock import StageClock
 
@@ -135,6 +136,9 @@ class BatchPipeline:
         keep = self._reader.default_keep(records.table.schema) if options.keep is None else options.keep
         with self._clock.measure("model"):  # the copy of a tensor waits for the GPU
             rows = to_rows(records, result, keep, options.format, options.explode) if records.ids else None
+        if rows:
+            with self._clock.measure("writing"):
+                rows = move_to_files(records, rows, options.to_files)
         self._writer.fail({number: _log_failure(error, self._classes) for number, error in errors.items()})
         if rows:
             with self._clock.measure("writing"):

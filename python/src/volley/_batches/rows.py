@@ -40,6 +40,14 @@ class Records(NamedTuple):
         return Records([self.ids[position] for position in positions], self.table.take(pa.array(positions, pa.int64())))
 
 
+class RowFile(NamedTuple):
+    """A file that belongs to one of some rows, which count from 0."""
+
+    row: int
+    path: str
+    content: bytes
+
+
 class Rows(NamedTuple):
     """The rows of the records with `ids`. `counts` says how many each has; None: one."""
 
@@ -47,6 +55,7 @@ class Rows(NamedTuple):
     table: pa.Table
     counts: list[int] | None = None
     warning: str = ""
+    files: Sequence[RowFile] = ()
 
 
 def to_batch(table: pa.Table, format: str) -> Any:
