@@ -579,13 +579,7 @@ func CheckSecrets(spec *volleyv1.JobSpec) error {
 		names[e.GetName()] = "env"
 	}
 	for n, v := range spec.GetSecrets() {
-		forWorker := v.GetName() == remote.CredentialsSecret && remote.IsURL(spec.GetSpace().GetMap().GetOver()) ||
-			v.GetName() == remote.CredentialsSecret && remote.IsURL(spec.GetOutputs().GetTo()) ||
-			v.GetName() == remote.CredentialsSecret && remote.IsURL(spec.GetResults().GetTo()) ||
-			v.GetName() == sharding.PackageSettingsSecret && spec.GetEnvironment() != nil ||
-			v.GetName() == imagespec.LoginSecret && spec.GetContainer().GetImage().GetRepository() != ""
-		isForFiles := v.GetName() == remote.CredentialsSecret && slices.ContainsFunc(spec.GetResults().GetFileFolders(), remote.IsURL)
-		if err := checkVariable("secrets", n, v.GetName()); err != nil && !forWorker && !isForFiles {
+		if err := checkVariable("secrets", n, v.GetName()); err != nil && !isSecretForWorker(spec, v.GetName()) {
 			return err
 		}
 		maxBytes := maxSecret
@@ -607,4 +601,19 @@ func CheckSecrets(spec *volleyv1.JobSpec) error {
 		names[v.GetName()] = "secrets"
 	}
 	return nil
+}
+
+// isSecretForWorker reports whether a name is that of one of Volley's own secrets, for which the job has a use.
+func isSecretForWorker(spec *volleyv1.JobSpec, name string) bool {
+	switch m := spec.GetSpace().GetMap(); name {
+	case remote.CredentialsSecret:
+		places := []string{m.GetOver(), spec.GetOutputs().GetTo(), spec.GetResults().GetTo()}
+		places = append(places, spec.GetResults().GetFileFolders()...)
+		return slices.ContainsFunc(places, remote.IsURL) || len(m.GetFileColumns()) > 0
+	case sharding.PackageSettingsSecret:
+		return spec.GetEnvironment() != nil
+	case imagespec.LoginSecret:
+		return spec.GetContainer().GetImage().GetRepository() != ""
+	}
+	return false
 }
