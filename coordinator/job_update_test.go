@@ -3,6 +3,8 @@
 package coordinator
 
 import (
+	"bytes"
+	"strconv"
 	"testing"
 	"time"
 
@@ -55,5 +57,53 @@ func TestUpdateJobAsOwnerAndOperator(t *testing.T) {
 	later := l.owner.run(&volleyv1.JobSpec{Name: "later", Run: "true", NotBefore: begin})
 	if j := l.owner.describe(later); j.GetStartedAt() < begin {
 		t.Errorf("it started at %d, before %d", j.GetStartedAt(), begin)
+	}
+}
+
+//test:system
+func TestOnlyOwnerRenewsCredentials(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	engine := l.server(l.guarded.leader()).engine
+	waittest.Until(t, "the format of renewals", func() bool { return engine.Writes(state.FormatRenewedCredentials) })
+	const (
+		morning = `{"accessKeyId": "morning"}`
+		noon    = `{"accessKeyId": "noon"}`
+	)
+	spec := stuck("stuck")
+	spec.Outputs = &volleyv1.Outputs{Files: []string{"a"}, To: "s3://bucket/out"}
+	spec.Secrets = []*volleyv1.Secret{{Name: "VOLLEY_S3_CREDENTIALS", Value: morning, Login: "lab"}}
+	id := l.owner.submit(spec)
+	renew := func(c *colleague, job, value, login string) error {
+		_, err := c.jobs().UpdateJob(limit(t), &volleyv1.UpdateJobRequest{JobId: job, S3Credentials: &volleyv1.Secret{Value: value, Login: login}})
+		return err
+	}
+	stored := func() (sealed []byte) {
+		number, _ := strconv.ParseUint(id, 10, 64)
+		if err := engine.View(limit(t), func(st *state.State) { sealed = state.RenewedCredentials(st, st.Job(number)) }); err != nil {
+			t.Fatal(err)
+		}
+		return sealed
+	}
+
+	for _, other := range []*colleague{l.operator, l.leader, l.stranger} {
+		wantRefusal(t, renew(other, id, noon, "lab"), codes.PermissionDenied, "job "+id)
+	}
+	for c, want := range map[*colleague]string{l.owner: "lab", l.operator: ""} {
+		r, err := c.jobs().DescribeJobs(limit(t), &volleyv1.DescribeJobsRequest{JobIds: []string{id}})
+		if err != nil || r.GetJobs()[0].GetS3Login() != want {
+			t.Errorf("%s is told %v, %v", c, r, err)
+		}
+	}
+	wantRefusal(t, renew(l.owner, id, noon, "admin"), codes.FailedPrecondition, "another AWS profile")
+	wantRefusal(t, renew(l.owner, id, noon, ""), codes.InvalidArgument, "login is missing")
+	wantRefusal(t, renew(l.owner, id, "{}", "lab"), codes.InvalidArgument, "no key")
+	wantRefusal(t, renew(l.owner, id, "noon", "lab"), codes.InvalidArgument, "malformed")
+	wantRefusal(t, renew(l.owner, l.owner.submit(stuck("plain")), noon, "lab"), codes.FailedPrecondition, "none to renew")
+	if err := renew(l.owner, id, morning, "lab"); err != nil || stored() != nil {
+		t.Errorf("those of the submit: %v, and %q is stored", err, stored())
+	}
+	if err := renew(l.owner, id, noon, "lab"); err != nil || stored() == nil || bytes.Contains(stored(), []byte("noon")) {
+		t.Errorf("new ones: %v, and %q is stored", err, stored())
 	}
 }

@@ -289,6 +289,11 @@ func (c *connector) applyGrants(m *volleyv1.ConnectResponse) {
 	for _, j := range m.GetJobs() {
 		c.sched.jobs[j.GetJob()].SetSecrets(j)
 	}
+	for _, renewed := range m.GetRenewedCredentials() {
+		if j := c.sched.jobs[renewed.GetJob()]; j != nil {
+			j.RenewS3Credentials(renewed.GetValue())
+		}
+	}
 	applyTimeouts(c.sched.jobs, m)
 	for _, g := range m.GetGrants() {
 		c.sched.grant(g)

@@ -51,6 +51,8 @@ type followOptions struct {
 	shown *progress.ShownErrors
 	// takeWarnings is as in progress.Follower.
 	takeWarnings func([]*volleyv1.Finding) []*volleyv1.Finding
+	// warnings is as in progress.Follower.
+	warnings <-chan *volleyv1.Finding
 	// script is that of the app.
 	script *scriptLink
 }
@@ -121,6 +123,7 @@ func followUntilStuck(ctx context.Context, s *session, id string, f followOption
 	}
 	p := progress.Follower{Client: s.Client, View: view, Style: f.style, Stopping: f.stopping, StopWhen: f.stop, Pool: f.pool, WorkRoot: s.WorkRoot()}
 	p.Shown = f.shown
+	p.Warnings = f.warnings
 	p.OnlyNode = func() bool { return f.pool != "" || s.OnlyNode() }
 	if f.view != nil {
 		p.TakeWarnings = f.takeWarnings

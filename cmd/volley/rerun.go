@@ -13,6 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/launch"
+	"github.com/volley-batch/volley/cmd/internal/renewal"
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/text/finding"
@@ -82,6 +83,7 @@ func runRerun(ctx context.Context, a *app, name string, req *volleyv1.RerunJobRe
 		if err := s.PlaceForJob(ctx, ref.ID, true); err != nil {
 			return err
 		}
+		a.showWarnings(renewal.Once(ctx, s.Client, ref.ID)...)
 		answer, err := s.RerunJob(ctx, req)
 		if err != nil {
 			return err

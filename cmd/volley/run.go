@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/cmd/internal/renewal"
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/cmd/internal/tasklog"
 	"github.com/volley-batch/volley/internal/text/finding"
@@ -382,6 +383,10 @@ func (r *runner) followToEnd(ctx context.Context, started launch.Started) (resub
 	f := followOptions{output: r.output, ordered: newOrderedOutput(r, started), script: r.script}
 	f.takeWarnings = func(list []*volleyv1.Finding) []*volleyv1.Finding { return r.takeWarnings("", list) }
 	f.shown = &r.shownErrors
+	// After an interrupt the table is still completed.
+	warnings, stopRenewing := renewal.Keep(context.WithoutCancel(ctx), r.session.Client, id)
+	defer stopRenewing()
+	f.warnings = warnings
 	if mine {
 		f.pool = r.launch.Pool()
 	}

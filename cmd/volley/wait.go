@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/launch"
 	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/cmd/internal/renewal"
 	"github.com/volley-batch/volley/internal/text/finding/terminal"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -57,7 +58,9 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 	if err != nil {
 		return err
 	}
-	f := followOptions{script: a.script, shown: &a.shownErrors}
+	warnings, stopRenewing := renewal.Keep(ctx, s.Client, ids...)
+	defer stopRenewing()
+	f := followOptions{script: a.script, shown: &a.shownErrors, warnings: warnings}
 	if a.terminal(a.err) || format == render.FormatTable || format == render.FormatWide {
 		f.view, f.style = liveView(a, a.err), a.errStyle()
 	}

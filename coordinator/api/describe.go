@@ -126,6 +126,9 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 				d.Spec = inputtree.ShallowCopy(d.Spec)
 				d.Spec.Secrets = j.Spec.GetSecrets()
 			}
+			if who.Owns(j) {
+				d.S3Login = s3CredentialsOf(j.Spec).GetLogin()
+			}
 			if req.GetWithReused() {
 				d.Reused, d.PointJobs = state.ReusedTasks(j), j.PointJobs()
 			}

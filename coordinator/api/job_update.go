@@ -20,13 +20,21 @@ import (
 )
 
 // jobUpdater holds and releases jobs, and changes their settings.
-type jobUpdater struct{ engine Engine }
+type jobUpdater struct {
+	engine  Engine
+	renewer credentialRenewer
+}
 
 // UpdateJob implements JobService.
 func (u jobUpdater) UpdateJob(ctx context.Context, req *volleyv1.UpdateJobRequest) (*volleyv1.UpdateJobResponse, error) {
 	op := &journalv1.JobUpdate{Held: req.Held, TimeoutMs: req.TimeoutMs, Priority: req.Priority, Concurrency: req.Concurrency}
-	if proto.Size(op) == 0 {
-		return nil, request.Invalid("nothing to change: set held, timeout_ms, priority or concurrency")
+	switch hasSettings := proto.Size(op) > 0; {
+	case req.GetS3Credentials() != nil && hasSettings:
+		return nil, request.Invalid("s3_credentials: send other changes in a request of their own")
+	case req.GetS3Credentials() != nil:
+		return &volleyv1.UpdateJobResponse{}, u.renewer.renew(ctx, req.GetJobId(), req.GetS3Credentials())
+	case !hasSettings:
+		return nil, request.Invalid("nothing to change: set held, timeout_ms, priority, concurrency or s3_credentials")
 	}
 	if err := jobspec.CheckUpdate(req); err != nil {
 		return nil, err

@@ -60,6 +60,9 @@ func addDifferingSettings(ctx context.Context, eng Engine, keeper *secret.Keeper
 	})
 	newValues := copySecretValues(is, wanted, (*volleyv1.Secret).GetValue)
 	plan.DifferingSettings = fields.DifferingSettings(was, is)
+	if login := s3CredentialsOf(stored).GetLogin(); login != "" && login == s3CredentialsOf(wanted).GetLogin() {
+		delete(oldValues, remote.CredentialsSecret) // the command that joins the job renews them
+	}
 	for _, name := range slices.Sorted(maps.Keys(gatheredSecrets)) {
 		if old, wasThere := oldValues[name]; wasThere && old != newValues[name] {
 			warnOfKeptSetting(plan, gatheredSecrets[name])

@@ -237,6 +237,8 @@ func New(c Config) *Server {
 	losses := &outputloss.Finder{Blobs: c.Blobs, Objects: blobs.outputs, Pools: c.PoolStores, Peers: c.PeerConns}
 	plans := planner.New(c.Engine, cache, outputs, losses.FindLost)
 	plans.Tasks = &taskReader{engine: c.Engine, fetcher: fetcher, blobs: blobs, local: c.LocalNode}
+	renewer := credentialRenewer{engine: c.Engine, secrets: c.Secrets}
+	cache.FindRenewed = renewer.findRenewed
 	c.Images.OnChange(hub.imagesChanged)
 	waits.OnChange(hub.waitsChanged)
 	results := &resultLister{secrets: c.Secrets, engine: c.Engine, workers: c.Workers, live: c.Histories, points: cache, outputs: outputs}
@@ -244,7 +246,7 @@ func New(c Config) *Server {
 		Blobs: blobs, Outputs: &OutputStore{outputs, blobs}, Watches: watches, Aws: awsCache, hub: hub, points: cache,
 		jobs: jobService{
 			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: plans, blobs: blobs, outputs: outputs, secrets: c.Secrets, aws: awsJobs},
-			jobUpdater:    jobUpdater{engine: c.Engine},
+			jobUpdater:    jobUpdater{engine: c.Engine, renewer: renewer},
 			jobController: &jobController{engine: c.Engine, blobs: blobs, workerFiles: c.WorkerFiles},
 			jobDescriber:  &jobDescriber{warnings: warnings, secrets: c.Secrets, engine: c.Engine, workers: c.Workers, live: c.Histories, waits: waits, images: c.Images, points: cache, outputs: outputs, logs: fetcher, brief: brief, results: results, ageLimit: c.AgeLimit},
 			jobLister:     &jobLister{secrets: c.Secrets, engine: c.Engine, waits: waits, images: c.Images, ageLimit: c.AgeLimit},

@@ -320,5 +320,8 @@ func describeUpdate(m *volleyv1.UpdateJobRequest) string {
 	if m.Concurrency != nil {
 		text += fmt.Sprintf(" concurrency=%d", m.GetConcurrency())
 	}
+	if m.GetS3Credentials() != nil {
+		text += " s3_credentials"
+	}
 	return text
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/cluster/secret"
+	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/job/startrate"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -276,6 +277,8 @@ func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 			for _, s := range d.sessions {
 				s.announceTimeout(e)
 			}
+		case state.CredentialsEffect:
+			d.announceCredentials(st, e.Job)
 		case state.AccountsEffect:
 			for _, s := range d.sessions {
 				s.queue(func(m *volleyv1.ConnectResponse) { m.WantedAccounts = listWantedAccounts(st) })
@@ -306,6 +309,44 @@ func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 			s.forget(purged, deleted)
 		}
 	}
+}
+
+// announceCredentials sends renewed credentials to the workers that have got a job or one of its parts in their session.
+// The others get them with the spec.
+func (d *Dispatcher) announceCredentials(st *state.State, job uint64) {
+	j := st.Job(job)
+	if j == nil {
+		return // a later entry has purged it
+	}
+	for _, part := range state.AppendJobWithParts(nil, st, j) {
+		renewed := d.renewedCredentialsOf(st, part)
+		if renewed == nil {
+			continue
+		}
+		for _, s := range d.sessions {
+			if s.hasSentJob(part.ID) {
+				s.queue(func(m *volleyv1.ConnectResponse) { m.RenewedCredentials = append(m.RenewedCredentials, renewed) })
+			}
+		}
+	}
+}
+
+// renewedCredentialsOf returns nil if a job has none, or if it was submitted without credentials, as a step may be.
+func (d *Dispatcher) renewedCredentialsOf(st *state.State, j *state.Job) *volleyv1.RenewedCredentials {
+	isForS3 := func(v *volleyv1.Secret) bool { return v.GetName() == remote.CredentialsSecret }
+	if d.secrets == nil || !slices.ContainsFunc(j.Spec.GetSecrets(), isForS3) {
+		return nil
+	}
+	sealed := state.RenewedCredentials(st, j)
+	if sealed == nil {
+		return nil
+	}
+	value, err := d.secrets.Open(remote.CredentialsSecret, sealed)
+	if err != nil {
+		d.log.Error("cannot decrypt the renewed credentials of a job", "job", j.IDString(), "error", err)
+		return nil
+	}
+	return &volleyv1.RenewedCredentials{Job: j.ID, Value: value}
 }
 
 // announceLimits tells all workers the settings of the limits, by which they meter requests and keep answers.
@@ -369,7 +410,7 @@ func (d *Dispatcher) attach(st *state.State, e state.HelloEffect, pace uint32) {
 			// The worker may have restarted, and it stores neither secrets nor a changed timeout.
 			if l := st.Lease(h.GetLeaseId()); l != nil && l.Worker == e.Worker {
 				if j := st.Job(l.Job); j != nil && (len(j.Spec.GetSecrets()) > 0 || j.HasChangedTimeout()) {
-					s.addJobSpec(m, j)
+					s.addJobSpec(m, st, j)
 				}
 			}
 		}

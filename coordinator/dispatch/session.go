@@ -125,13 +125,13 @@ func (s *session) grant(st *state.State, g *volleyv1.Grant) {
 		return
 	}
 	s.queue(func(m *volleyv1.ConnectResponse) {
-		s.addJobSpec(m, j)
+		s.addJobSpec(m, st, j)
 		m.Grants = append(m.Grants, g)
 	})
 }
 
 // addJobSpec adds the job's specification to the message, unless this session has sent it.
-func (s *session) addJobSpec(m *volleyv1.ConnectResponse, j *state.Job) {
+func (s *session) addJobSpec(m *volleyv1.ConnectResponse, st *state.State, j *state.Job) {
 	if s.jobs[j.ID] {
 		return
 	}
@@ -142,6 +142,15 @@ func (s *session) addJobSpec(m *volleyv1.ConnectResponse, j *state.Job) {
 	if j.HasChangedTimeout() {
 		m.JobTimeouts = append(m.JobTimeouts, &volleyv1.JobTimeout{Job: j.ID, TimeoutMs: j.TimeoutMS()})
 	}
+	if renewed := s.d.renewedCredentialsOf(st, j); renewed != nil {
+		m.RenewedCredentials = append(m.RenewedCredentials, renewed)
+	}
+}
+
+func (s *session) hasSentJob(id uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.jobs[id]
 }
 
 // announceTimeout tells the worker of a job's new time limit, if it may know the job.

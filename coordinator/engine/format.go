@@ -182,6 +182,14 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 			part.DeclinesGpus = false
 		}
 	}
+	if namesLogin(anySpecOf(e)) && mayWrite(j, state.FormatRenewedCredentials) != nil {
+		e.Op = proto.CloneOf(e).GetOp()
+		for _, part := range state.SpecAndSteps(anySpecOf(e)) {
+			for _, v := range part.GetSecrets() {
+				v.Login = "" // the job keeps the credentials of its submit
+			}
+		}
+	}
 	if declinesLoginEnv(anySpecOf(e)) && mayWrite(j, state.FormatLoginEnv) != nil {
 		e.Op = proto.CloneOf(e).GetOp()
 		for _, part := range state.SpecAndSteps(anySpecOf(e)) {
@@ -210,6 +218,11 @@ func anySpecOf(e *journalv1.Entry) *volleyv1.JobSpec {
 func hasGPUHints(spec *volleyv1.JobSpec) bool {
 	return spec.GetGpuLibrary() != "" || spec.GetDeclinesGpus() ||
 		slices.ContainsFunc(spec.GetFlow().GetSteps(), func(step *volleyv1.FlowStep) bool { return hasGPUHints(step.GetSpec()) })
+}
+
+func namesLogin(spec *volleyv1.JobSpec) bool {
+	return slices.ContainsFunc(spec.GetSecrets(), func(v *volleyv1.Secret) bool { return v.GetLogin() != "" }) ||
+		slices.ContainsFunc(spec.GetFlow().GetSteps(), func(step *volleyv1.FlowStep) bool { return namesLogin(step.GetSpec()) })
 }
 
 func declinesLoginEnv(spec *volleyv1.JobSpec) bool {

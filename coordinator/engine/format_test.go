@@ -71,7 +71,8 @@ func TestNewerFieldsWhileOlder(t *testing.T) {
 				t.Errorf("format %d: %v: %v", format, e, err)
 			}
 		}
-		err := do(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: 1, Spec: &volleyv1.JobSpec{Name: "j", MaxOutputBytes: 1 << 20}}}})
+		secrets := []*volleyv1.Secret{{Name: "S", Login: "lab"}}
+		err := do(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: 1, Spec: &volleyv1.JobSpec{Name: "j", MaxOutputBytes: 1 << 20, Secrets: secrets}}}})
 		if refused := errors.Is(err, ErrFormat); refused != (format == 6) || !refused && err != nil {
 			t.Errorf("format %d: a job with a limit of its output: %v", format, err)
 		}

@@ -32,6 +32,7 @@ func companionSpec(j *Job, kind volleyv1.CompanionKind) *volleyv1.JobSpec {
 		Command:   []string{"volley", "companion", strconv.Itoa(int(kind)), j.IDString()},
 		Queue:     of.GetQueue(), Group: of.GetGroup(), Placement: of.GetPlacement(), SubmitDir: of.GetSubmitDir(),
 		Secrets: of.GetSecrets(), BaseEnv: of.GetBaseEnv(), LoginEnv: of.GetLoginEnv() || of.GetAutoLoginEnv(),
+		UsesWorkerCredentials: of.GetUsesWorkerCredentials(),
 		// Volley's own variables route requests through limits.
 		Env: slices.DeleteFunc(slices.Clone(of.GetEnv()), func(e *volleyv1.EnvVar) bool { return strings.HasPrefix(e.GetName(), "VOLLEY_") }),
 		Retry: &volleyv1.Retry{

@@ -100,6 +100,9 @@
 // a retry or a task that a worker hands back, is pending again by the end of the entry (withdrawReady in job_updates.go).
 // So nothing that plans, reserves or starts machines needs to know of holds. A hold ends with its job.
 //
+// Renewed credentials for S3 are such an update. A job's companions, point jobs and steps find them with
+// [RenewedCredentials], also those that begin later.
+//
 // # Events
 //
 // After each entry, Events has the changes of state that it made to jobs and tasks. They are no part of the state. Code

@@ -84,6 +84,11 @@ type TimeoutEffect struct {
 
 func (TimeoutEffect) effect() {}
 
+// CredentialsEffect says that a job and its parts have other RenewedCredentials.
+type CredentialsEffect struct{ Job uint64 }
+
+func (CredentialsEffect) effect() {}
+
 // PostponedEffect says that tasks were postponed.
 type PostponedEffect struct{}
 

@@ -23,6 +23,7 @@ func updateSeed(f *testing.F, id uint64) []byte {
 		{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: 1, Spec: &volleyv1.JobSpec{Name: "held", Held: true, NotBefore: 1 << 50}}}},
 		updateEntry(&journalv1.JobUpdate{Job: id, Held: new(false), TooEarly: new(false), TimeoutMs: new(int64(5))}),
 		updateEntry(&journalv1.JobUpdate{Job: 1, Held: new(true), Priority: new(int32(2)), Concurrency: new(uint64(1))}),
+		updateEntry(&journalv1.JobUpdate{Job: id, SealedS3Credentials: []byte("sealed")}),
 	}})
 	if err != nil {
 		f.Fatal(err)

@@ -189,7 +189,7 @@ func (a args) entry(s *script, cmd string) *journalv1.Entry {
 		return &journalv1.Entry{Op: &journalv1.Entry_TakeBack{TakeBack: &journalv1.TakeBack{LeaseId: a.num(0), Runs: a.runsOf("runs")}}}
 	case "releaseparts":
 		return &journalv1.Entry{Op: &journalv1.Entry_ReleaseParts{ReleaseParts: &journalv1.ReleaseParts{Job: a.num(0)}}}
-	case "update": // update 1 hold|unhold|begin [operator] timeout=MS priority=N concurrency=N
+	case "update": // update 1 hold|unhold|begin [operator] timeout=MS priority=N concurrency=N credentials=TEXT
 		return &journalv1.Entry{Op: &journalv1.Entry_JobUpdate{JobUpdate: a.jobUpdate()}}
 	case "pin", "unpin":
 		return &journalv1.Entry{Op: &journalv1.Entry_JobPin{JobPin: &journalv1.JobPin{Job: a.num(0), Pinned: cmd == "pin"}}}
@@ -211,6 +211,9 @@ func (a args) jobUpdate() *journalv1.JobUpdate {
 	op := &journalv1.JobUpdate{Job: a.num(0), ByOperator: a.flag("operator")}
 	if a.flag("hold") || a.flag("unhold") {
 		op.Held = new(a.flag("hold"))
+	}
+	if sealed, ok := a.get("credentials"); ok {
+		op.SealedS3Credentials = []byte(sealed)
 	}
 	if a.flag("begin") {
 		op.TooEarly = new(false)

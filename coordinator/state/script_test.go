@@ -63,6 +63,8 @@ func (s *script) line(d *datadriven.TestData, line string) {
 		for _, g := range s.st.Job(a.num(0)).Remarks() {
 			fmt.Fprintf(&s.out, "tasks %v: %s\n", g.GetExamples(), g.GetReason())
 		}
+	case "credentials":
+		fmt.Fprintf(&s.out, "job %d has the renewed credentials %q\n", a.num(0), RenewedCredentials(s.st, s.st.Job(a.num(0))))
 	case "findings":
 		printFindings(s, s.st.Job(a.num(0)))
 	case "records":
@@ -169,6 +171,8 @@ func (s *script) effect(e Effect) string {
 		return fmt.Sprintf("ack to %s: %d", name(e.Worker), e.Seq)
 	case TimeoutEffect:
 		return fmt.Sprintf("timeout of job %d: %d ms", e.Job, e.TimeoutMS)
+	case CredentialsEffect:
+		return fmt.Sprintf("credentials of job %d", e.Job)
 	case LostEffect:
 		return "lost: " + name(e.Worker)
 	case ForgetEffect:

@@ -318,6 +318,9 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 	case *journalv1.Entry_JobPin:
 		return pinJob(s, op.JobPin)
 	case *journalv1.Entry_JobUpdate:
+		if len(op.JobUpdate.GetSealedS3Credentials()) > 0 {
+			return renewCredentials(s, op.JobUpdate)
+		}
 		return updateJob(&s.lifecycle, op.JobUpdate)
 	case *journalv1.Entry_Purge:
 		return Result{}, purgeJobs(s, op.Purge)

@@ -132,7 +132,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/dispatch",
 		allow: []string{
-			"proto", "sharding", "internal",
+			"proto", "sharding", "internal", "internal/data/dataset/remote",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/imageshare", "coordinator/internal/livehistory",
 			"coordinator/internal/reconcile", "coordinator/internal/taskwaits", "internal/job/fields",
 		},
@@ -153,6 +153,7 @@ var layers = []layer{
 		folder: "cmd/internal/companion", allow: []string{"proto", "sharding", "internal/...", "client"},
 		reason: "a companion is a client like any other, and knows nothing of its worker but the socket",
 	},
+	{folder: "cmd/internal/renewal", allow: []string{"proto", "internal", "internal/data/dataset/remote", "client"}, reason: "it passes a login to jobs, and prints nothing"},
 	{folder: "cmd/internal/taskshell", allow: []string{"proto", "sharding", "internal", "client"}, reason: "it starts programs with the user's login, and knows no worker"},
 	{
 		folder: "cmd/internal/tasklog", allow: []string{"proto", "sharding", "internal", "client"},
@@ -530,7 +531,7 @@ var layers = []layer{
 		folder: "cmd/internal/launch",
 		allow: []string{
 			"proto", "sharding", "internal/...", "client", "coordinator", "coordinator/state", "embedded",
-			"cmd/internal/folder", "cmd/internal/submit", "cmd/internal/pools", "cmd/internal/detached", "cmd/internal/ec2setup", "cmd/internal/runlock",
+			"cmd/internal/folder", "cmd/internal/submit", "cmd/internal/pools", "cmd/internal/detached", "cmd/internal/ec2setup", "cmd/internal/runlock", "cmd/internal/renewal",
 		},
 		tests:  []string{"worker/logs"},
 		reason: "the way from a job to its start is the same for every command, and knows no terminal",
@@ -546,7 +547,7 @@ var layers = []layer{
 			"cmd/internal/keptspace", "cmd/internal/hostspace", "cmd/internal/packagediff", "cmd/internal/usualwords", "cmd/internal/oneline",
 			"cmd/internal/ratespec", "cmd/internal/tasklog", "cmd/internal/taskshell", "cmd/internal/progress", "cmd/internal/taskclient", "cmd/internal/doctor", "cmd/internal/submit",
 			"client", "coordinator/...", "worker/...", "cmd/internal/companion", "cmd/internal/pools", "cmd/internal/script", "cmd/internal/detached", "cmd/internal/ec2setup",
-			"cmd/internal/plainerror", "cmd/internal/shorthelp", "cmd/internal/slurmface", "internal/job/batchstep",
+			"cmd/internal/plainerror", "cmd/internal/renewal", "cmd/internal/shorthelp", "cmd/internal/slurmface", "internal/job/batchstep",
 		},
 		reason: "commands sit on top, and ask cmd/internal/folder for a client in place of opening embedded; benchmarks and examples are not part of the binary",
 	},

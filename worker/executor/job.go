@@ -76,6 +76,8 @@ type Job struct {
 	secretsKnown chan struct{}     // closed when secrets is set
 	secrets      map[string]string // written once
 	s3           *remote.Client    // has the submitter's credentials; nil: the job has none
+	// renewedS3 is the newest secret for s3; nil: there is only that of the submit.
+	renewedS3 atomic.Pointer[string]
 }
 
 // NewJob returns the job that m describes, without its secrets.
@@ -87,7 +89,7 @@ func NewJob(m *volleyv1.WorkerJob) *Job {
 	}
 	j.Timeout.limit = time.Duration(j.Spec.GetTimeoutMs()) * time.Millisecond
 	if j.hasSecret(remote.CredentialsSecret) {
-		j.s3 = remote.NewClient(j.s3Credentials)
+		j.s3 = remote.NewClient(j.s3Credentials, func(context.Context) (string, bool) { return j.renewedS3Credentials(), true })
 	}
 	return j
 }
@@ -164,6 +166,16 @@ func (j *Job) withCredentials(ctx context.Context) context.Context {
 // s3Credentials returns the submitter's credentials. It blocks as addSecrets does.
 func (j *Job) s3Credentials(ctx context.Context) (string, error) {
 	return j.awaitCredentials(ctx, remote.CredentialsSecret)
+}
+
+// RenewS3Credentials stores the submitter's newest credentials, for when those in use are refused.
+func (j *Job) RenewS3Credentials(secret string) { j.renewedS3.Store(&secret) }
+
+func (j *Job) renewedS3Credentials() string {
+	if secret := j.renewedS3.Load(); secret != nil {
+		return *secret
+	}
+	return ""
 }
 
 // registryLogin returns the submitter's login for the registry of the job's image; empty: the worker's own

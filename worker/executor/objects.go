@@ -84,9 +84,9 @@ func addFetchRemedy(err error, node string, asSubmitter bool) error {
 	case errors.Is(err, syscall.ENOSPC):
 		return fmt.Errorf("the disk of node %s is full (%w). Without `serve`, all objects of the shards that run there must fit: make `shard` smaller, or run fewer at once", node, syscall.ENOSPC)
 	case denied && asSubmitter:
-		return fmt.Errorf("%w. A job keeps the credentials of its submit, also in `volley rerun`; `volley run` takes new ones once it has ended", err)
+		return fmt.Errorf("%w. A job gets new credentials from the same AWS profile while `volley run`, `volley wait` or a script waits for it, and with `volley rerun`", err)
 	case !asSubmitter && (denied || errors.Is(err, objstore.ErrNoBucket)):
-		return fmt.Errorf("%w. The worker on node %s has used its own AWS environment; with `credentials: submitter` under `map` it uses yours", err, node)
+		return fmt.Errorf("%w. The worker on node %s has used its own AWS environment; with `credentials: submitter` it uses yours", err, node)
 	}
 	return err
 }

@@ -22,7 +22,7 @@ func TestFetchRemedy(t *testing.T) {
 		{syscall.ENOSPC, false, "the disk of node w2 is full"},
 		{objstore.ErrDenied, false, "The worker on node w2 has used its own"},
 		{objstore.ErrNoBucket, false, "The worker on node w2 has used its own"},
-		{objstore.ErrDenied, true, "keeps the credentials of its submit"},
+		{objstore.ErrDenied, true, "gets new credentials from the same AWS profile"},
 	} {
 		if err := addFetchRemedy(fmt.Errorf("read: %w", c.cause), "w2", c.asSubmitter); !errors.Is(err, c.cause) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%v, want %q", err, c.want)

@@ -49,10 +49,7 @@ func newPartStager(s *Slot, c *execution, job *Job) *partStager {
 	}
 	p.dir.User = sync.OnceValue(func() outputfiles.User { return userOfJob(s.p, job, p.dir, socket) })
 	p.saver = outputfiles.Saver{Put: job.partUploads.watchPut(s.p.cfg.Agent.putOutputs), IsLocal: s.p.cfg.LocalBlobs != nil, Log: s.p.log.With("job", job.ID), CheckTo: func() error {
-		if job.s3 == nil { // the worker's own are not the job's to use
-			return errors.New("the job has no credentials for S3")
-		}
-		return nil
+		return newCredentialLender(s.p.cfg).checkMayWrite(s.p.outputsCtx, job)
 	}}
 	return p
 }

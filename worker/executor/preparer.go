@@ -153,6 +153,9 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, env *workerEnv) (_ *P
 		prep.resolveProgram(&p.lookup, spec)
 		err = p.prepareGroups(ctx, j, prep, env)
 	}
+	if err == nil && spec.GetUsesWorkerCredentials() { // before any work is done that could not be stored
+		err = newCredentialLender(p.cfg).checkMayWrite(ctx, j)
+	}
 	if err == nil && spec.GetCompanion() != nil {
 		err = p.prepareCompanion(spec.GetCompanion(), prep)
 	}

@@ -691,8 +691,12 @@ func (p *Processes) asker(t *Task, waits *limit.Waits) limit.Requester {
 // remoteShellOf returns nil unless t is a rank, or a companion, which calls the API on such a connection.
 func (p *Processes) remoteShellOf(t *Task) tasksocket.RemoteShell {
 	if lease := t.Lease; t.Spec.GetCompanion() != nil {
+		job := t.job
+		credentials := func(ctx context.Context) (string, error) {
+			return newCredentialLender(p.cfg).findForCompanion(ctx, job)
+		}
 		return func(ctx context.Context, conn net.Conn, _ []byte) error {
-			return apirelay.Serve(ctx, conn, lease, p.cfg.Agent.AwaitCoordinator)
+			return apirelay.Serve(ctx, conn, lease, p.cfg.Agent.AwaitCoordinator, credentials)
 		}
 	}
 	if t.MultiNode == nil {

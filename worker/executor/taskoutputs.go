@@ -90,10 +90,10 @@ func (o *taskOutputs) cancelAfterStop(grace time.Duration) {
 // does not share them.
 func (o *taskOutputs) checkTo() error {
 	to, dir := o.task.Spec.GetOutputs().GetTo(), o.task.Spec.GetSubmitDir()
-	if destination.IsURL(to) && o.task.job.s3 == nil {
-		return errors.New("the job has no credentials for S3")
+	if destination.IsURL(to) {
+		return newCredentialLender(o.slot.p.cfg).checkMayWrite(o.ctx, o.task.job)
 	}
-	if destination.IsURL(to) || filepath.IsAbs(to) {
+	if filepath.IsAbs(to) {
 		return nil
 	}
 	if _, err := o.slot.p.cfg.owners.ownerOf(o.task.job).rights.Stat(dir); err != nil {

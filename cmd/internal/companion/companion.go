@@ -28,6 +28,8 @@ const Command = "companion"
 
 const (
 	reconnectPause = 500 * time.Millisecond
+	// credentialsTimeout is for a worker that restarts, or looks for its own credentials.
+	credentialsTimeout = time.Minute
 	// maxErrorBytes bounds the error that becomes the status reason of the served job.
 	maxErrorBytes = 2000
 )
@@ -75,13 +77,11 @@ func runProgram(ctx context.Context, socket string, args []string, programs map[
 		return err
 	}
 	defer conn.Close() //nolint:errcheck // the process ends
-	if secret := os.Getenv(remote.CredentialsSecret); secret != "" {
-		ctx = remote.WithClient(ctx, remote.NewClient(func(context.Context) (string, error) { return secret, nil }))
-	}
 	c, parent := client.New(conn), os.Getppid()
 	for {
 		served, err := c.Job(ctx, client.Ref{ID: args[1]})
 		if err == nil {
+			ctx := remote.WithClient(ctx, newS3Client(conn, served.GetSpec()))
 			err = program(ctx, Task{Job: args[1], User: served.GetJob().GetUser(), Spec: served.GetSpec(), Client: c, Conn: conn})
 		}
 		unreachable := client.Kind(err) == client.Unreachable || status.Code(err) == codes.Unavailable
@@ -90,4 +90,24 @@ func runProgram(ctx context.Context, socket string, args []string, programs map[
 		}
 		time.Sleep(reconnectPause)
 	}
+}
+
+// newS3Client returns a client with the credentials of the submitter or the worker. nil stands for those of the job's variables.
+func newS3Client(conn grpc.ClientConnInterface, spec *volleyv1.JobSpec) *remote.Client {
+	askWorker := func(ctx context.Context) (string, error) {
+		ctx, cancel := context.WithTimeout(ctx, credentialsTimeout)
+		defer cancel()
+		return apirelay.GetS3Credentials(ctx, conn)
+	}
+	findRenewed := func(ctx context.Context) (string, bool) {
+		secret, _ := askWorker(ctx) // the refusal of the old ones is reported
+		return secret, true
+	}
+	switch submitted := os.Getenv(remote.CredentialsSecret); {
+	case submitted != "":
+		return remote.NewClient(func(context.Context) (string, error) { return submitted, nil }, findRenewed)
+	case spec.GetUsesWorkerCredentials():
+		return remote.NewClient(askWorker, findRenewed)
+	}
+	return nil
 }

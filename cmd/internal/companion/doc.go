@@ -15,8 +15,9 @@
 //
 // # Tables
 //
-// The writer of a table takes the next job number, and runs outside the job's image. With s3:// the job takes the
-// submitter's credentials. Below a sticky folder it needs a subfolder that it can create. It writes a part for each 64 MiB
+// The writer of a table takes the next job number, and runs outside the job's image. With s3:// it takes the
+// submitter's credentials, or the worker's, and asks the worker for newer ones when they are refused. Below a sticky
+// folder it needs a subfolder that it can create. It writes a part for each 64 MiB
 // of JSON, or when rows have waited: a few seconds at first, and five minutes later on. It waits two minutes for an S3
 // server that is away. Jobs of one user and folder write one after the other, and a job ends when its table is complete.
 // After a cancel, a running writer still adds the finished rows; a cancel after the tasks have ended stops it. Neither the

@@ -95,6 +95,8 @@ const (
 	programMayUse
 	// submitterWrites uses the keys that the job brings.
 	submitterWrites
+	// workerWrites uses the instance's role.
+	workerWrites
 )
 
 type bucketUse struct {
@@ -128,15 +130,25 @@ func listBucketUses(spec *volleyv1.JobSpec) (uses []bucketUse) {
 	if !hasVariable["AWS_ACCESS_KEY_ID"] {
 		addUses(programMayUse, urlInText.FindAllString(strings.Join(texts, " "), -1)...)
 	}
-	addUses(submitterWrites, spec.GetOutputs().GetTo(), spec.GetResults().GetTo())
-	addUses(submitterWrites, spec.GetResults().GetFileFolders()...)
+	writer := submitterWrites
+	if spec.GetUsesWorkerCredentials() {
+		writer = workerWrites
+	}
+	addUses(writer, spec.GetOutputs().GetTo(), spec.GetResults().GetTo())
+	addUses(writer, spec.GetResults().GetFileFolders()...)
 	return uses
 }
 
 func (u bucketUse) judgeAccess(access ec2account.DataAccess, role string) lack {
-	advice := "add `credentials: submitter` to `map`"
-	if u.user == programMayUse {
+	advice := "write `credentials: submitter`"
+	verb := "read"
+	switch u.user {
+	case programMayUse:
 		advice = "pass your keys with `secrets`"
+	case workerWrites:
+		advice = "remove `credentials: worker`"
+		verb = "write"
+	default:
 	}
 	switch {
 	case access == ec2account.DataWithoutBucket:
@@ -145,9 +157,9 @@ func (u bucketUse) judgeAccess(access ec2account.DataAccess, role string) lack {
 		return lack{}
 	case access == ec2account.DataDenied:
 		return lack{
-			warning: finding.BucketNotAccessible.NewWithRemedy(u.url, fmt.Sprintf("the instances cannot read %s, because %s has only Volley's bucket", u.url, role),
-				advice+", or give an --instance-profile that may read it"),
-			isCertain: u.user == workerReadsRecords,
+			warning: finding.BucketNotAccessible.NewWithRemedy(u.url, fmt.Sprintf("the instances cannot %s %s, because %s has only Volley's bucket", verb, u.url, role),
+				advice+", or give an --instance-profile that may "+verb+" it"),
+			isCertain: u.user == workerReadsRecords || u.user == workerWrites,
 		}
 	}
 	return lack{warning: finding.BucketNotAccessible.NewWithRemedy(u.url, fmt.Sprintf("the instances can use %s only if %s is allowed to", u.url, role), "otherwise "+advice)}

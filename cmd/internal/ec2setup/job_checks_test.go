@@ -44,6 +44,7 @@ func TestOnlyCertainFailuresAreRefused(t *testing.T) {
 		{`run: "train --data=s3://private/a"`, "", finding.BucketNotAccessible.Name + ": the instances cannot read s3://private/a,"},
 		{`run: "train s3://private/a" secrets {name: "AWS_ACCESS_KEY_ID"}`, "", "nothing"},
 		{`outputs {to: "s3://private/a"}`, "", "nothing"},
+		{`outputs {to: "s3://private/a"} uses_worker_credentials: true`, "", "refused: the instances cannot write s3://private/a"},
 		{`outputs {to: "s3://missing/a"}`, "", finding.BucketNotAccessible.Name + ": the bucket of s3://missing/a does not exist"},
 		{`resources {gpu_request {memory_bytes: 25769803776}}`, "", finding.CheaperGPUsExcluded.Name},
 		{conda, "", "refused: e.yml needs conda"},

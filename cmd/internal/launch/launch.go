@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/detached"
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/pools"
+	"github.com/volley-batch/volley/cmd/internal/renewal"
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/embedded"
 	"github.com/volley-batch/volley/internal/text/finding"
@@ -545,6 +546,9 @@ func (l *Launch) SubmitAll(ctx context.Context) (submitted []*submit.Job, refusa
 		if isNew := !j.Response.GetExisted() && !j.Response.GetRepaired(); isNew {
 			j.AddUnstoredWarnings(warnings[j])
 			j.Findings = finding.Unite(j.Findings, j.Response.GetJob().GetWarnings()) // those of its plan
+		}
+		if j.Response.GetExisted() && !client.Terminal(j.Response.GetJob().GetState()) {
+			j.AddUnstoredWarnings(renewal.Once(ctx, l.Session.Client, j.Response.GetJobId())...)
 		}
 		switch job := j.Response.GetJob(); {
 		case client.Terminal(job.GetState()):

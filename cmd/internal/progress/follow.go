@@ -80,6 +80,8 @@ type Follower struct {
 	Shown *ShownErrors
 	// TakeWarnings returns those of a list that the view has to show. Without it, the view shows none.
 	TakeWarnings func([]*volleyv1.Finding) []*volleyv1.Finding
+	// Warnings are shown like those of the job. It may be nil.
+	Warnings <-chan *volleyv1.Finding
 
 	wait          waitTracker
 	stall         stallTracker
@@ -127,6 +129,7 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 	defer tick.Stop()
 	defer f.View.Close()
 	var job *volleyv1.Job
+	var warnings <-chan *volleyv1.Finding // they need the job's rules
 	for {
 		select {
 		case e, ok := <-events:
@@ -143,12 +146,15 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 				f.showWarnings(ctx, e.job, finding.CompanionFailed.New("", failure+"; the tasks run on, and their results are kept"))
 			}
 			job = e.job
+			warnings = f.Warnings
 			f.showTaskWarnings(ctx, job)
 			f.Stopping = f.Stopping || job.GetBill().GetStoppedAtBudget()
 			if f.StopWhen != nil && !client.Terminal(job.State) && f.StopWhen(job) {
 				f.fetchDetails(ctx, job, time.Now(), true)
 				return job, ErrStopped
 			}
+		case w := <-warnings:
+			f.showWarnings(ctx, job, w)
 		case <-tick.C:
 		}
 		if job == nil {

@@ -567,6 +567,8 @@ const (
 	maxSecrets = 64
 	// maxSecret is the most bytes that fit into one environment variable.
 	maxSecret = 96 << 10
+	// maxLogin bounds Secret.login, in bytes.
+	maxLogin = 64
 )
 
 // CheckSecrets validates the names and values of the secrets of a job.
@@ -593,6 +595,8 @@ func CheckSecrets(spec *volleyv1.JobSpec) error {
 			return request.Invalid("secrets[%d] %s has a NUL byte, which an environment variable cannot hold", n, request.Clip(v.GetName()))
 		case len(v.GetValue()) > maxBytes:
 			return request.Invalid("secrets[%d] %s has %d bytes, at most %d are allowed", n, request.Clip(v.GetName()), len(v.GetValue()), maxBytes)
+		case len(v.GetLogin()) > maxLogin:
+			return request.Invalid("secrets[%d] %s: login has %d bytes, at most %d are allowed", n, request.Clip(v.GetName()), len(v.GetLogin()), maxLogin)
 		case len(v.GetSealed()) > 0:
 			// Otherwise anyone who has seen a journal could submit a job that prints
 			// its secrets.
@@ -616,4 +620,18 @@ func isSecretForWorker(spec *volleyv1.JobSpec, name string) bool {
 		return spec.GetContainer().GetImage().GetRepository() != ""
 	}
 	return false
+}
+
+// CheckRenewal validates UpdateJobRequest.s3_credentials.
+func CheckRenewal(v *volleyv1.Secret) error {
+	switch {
+	case v.GetLogin() == "":
+		return request.Invalid("s3_credentials.login is missing: it must be the job's s3_login")
+	case len(v.GetValue()) > maxSecret:
+		return request.Invalid("s3_credentials.value has %d bytes, at most %d are allowed", len(v.GetValue()), maxSecret)
+	}
+	if err := remote.CheckRenewal(v.GetValue()); err != nil {
+		return request.Invalid("s3_credentials.value: %v", err)
+	}
+	return nil
 }

@@ -13,8 +13,8 @@ import (
 )
 
 // submittersClient returns the client for a table in S3 if the job has the submitter's credentials. nil
-// stands for those of the coordinator. keeper may be nil.
-func submittersClient(spec *volleyv1.JobSpec, keeper *secret.Keeper) *remote.Client {
+// stands for those of the coordinator. keeper and renewed may be nil.
+func submittersClient(spec *volleyv1.JobSpec, keeper *secret.Keeper, renewed remote.FindRenewed) *remote.Client {
 	for _, v := range spec.GetSecrets() {
 		if v.GetName() != remote.CredentialsSecret {
 			continue
@@ -32,7 +32,7 @@ func submittersClient(spec *volleyv1.JobSpec, keeper *secret.Keeper) *remote.Cli
 				return "", fmt.Errorf("decrypt the submitter's credentials: %w", err)
 			}
 			return value, nil
-		})
+		}, renewed)
 	}
 	return nil
 }

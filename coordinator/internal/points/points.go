@@ -115,7 +115,7 @@ func New(spec *volleyv1.JobSpec) (*Points, error) {
 
 func (p *Points) readMap(m *volleyv1.Map) error {
 	if m.GetData() != nil {
-		p.shared = &sharedSet{s3: submittersClient(p.Spec, nil)}
+		p.shared = &sharedSet{s3: submittersClient(p.Spec, nil, nil)}
 		return nil
 	}
 	if LacksRecords(p.Spec) {
@@ -374,6 +374,9 @@ const deferredBit = 1 << 63
 // Cache is an LRU cache of the points of jobs. A space with conditions
 // takes up to seconds to enumerate, and every page of a task listing needs it.
 type Cache struct {
+	// FindRenewed is remote.FindRenewed for each job. It may be nil, and must be set before the first Get.
+	FindRenewed func(ctx context.Context, job uint64) (secret string, mayCome bool)
+
 	secrets *secret.Keeper // may be nil
 
 	mu    sync.Mutex
@@ -430,7 +433,7 @@ func (c *Cache) Get(job uint64, spec *volleyv1.JobSpec) (*Points, error) {
 		if e.p, e.err = New(spec); e.err == nil {
 			e.p.Close()
 			if e.p.shared != nil {
-				e.p.shared.s3 = submittersClient(spec, c.secrets)
+				e.p.shared.s3 = submittersClient(spec, c.secrets, c.renewalsOf(job&^deferredBit))
 			}
 		}
 	})
@@ -438,6 +441,13 @@ func (c *Cache) Get(job uint64, spec *volleyv1.JobSpec) (*Points, error) {
 		return nil, e.err
 	}
 	return e.p.fork(), nil
+}
+
+func (c *Cache) renewalsOf(job uint64) remote.FindRenewed {
+	if c.FindRenewed == nil {
+		return nil
+	}
+	return func(ctx context.Context) (string, bool) { return c.FindRenewed(ctx, job) }
 }
 
 // DataOf returns the data set of a map that knows its records, or nil.

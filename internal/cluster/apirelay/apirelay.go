@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/volley-batch/volley/internal/cluster/credential"
 	"github.com/volley-batch/volley/internal/cluster/rsh"
@@ -23,6 +24,8 @@ const (
 	requestLine = rsh.Magic + "api\n"
 	// maxMessage is the coordinator's limit, in bytes.
 	maxMessage = 64 << 20
+	// credentialsMethod is the one call that the worker answers itself, since no response of a coordinator has a secret.
+	credentialsMethod = "/volley.relay/GetS3Credentials" //nolint:gosec // a name
 )
 
 // Connect returns a companion's connection through the socket at a path. It reconnects by itself.
@@ -47,16 +50,40 @@ func Connect(socket string) (*grpc.ClientConn, error) {
 // Coordinator returns the worker's connection, and waits until there is one.
 type Coordinator func(context.Context) (grpc.ClientConnInterface, error)
 
+// S3Credentials returns the newest secret with which a companion may use S3, or "".
+type S3Credentials func(context.Context) (string, error)
+
+// GetS3Credentials asks the worker behind a result of Connect. It waits for one that restarts.
+func GetS3Credentials(ctx context.Context, conn grpc.ClientConnInterface) (string, error) {
+	secret := new(wrapperspb.StringValue)
+	if err := conn.Invoke(ctx, credentialsMethod, new(emptypb.Empty), secret, grpc.WaitForReady(true)); err != nil {
+		return "", errors.New(status.Convert(err).Message())
+	}
+	return secret.GetValue(), nil
+}
+
 // Serve relays the calls on a connection whose first line has been read, until ctx ends.
-func Serve(ctx context.Context, conn net.Conn, lease uint64, coordinator Coordinator) error {
+func Serve(ctx context.Context, conn net.Conn, lease uint64, coordinator Coordinator, credentials S3Credentials) error {
 	if _, err := io.WriteString(conn, "\n"); err != nil {
 		return err
 	}
-	server := grpc.NewServer(grpc.MaxRecvMsgSize(maxMessage),
-		grpc.UnknownServiceHandler(func(_ any, task grpc.ServerStream) error { return relayCall(task, lease, coordinator) }))
+	server := grpc.NewServer(grpc.MaxRecvMsgSize(maxMessage), grpc.UnknownServiceHandler(func(_ any, task grpc.ServerStream) error {
+		if method, _ := grpc.MethodFromServerStream(task); method == credentialsMethod {
+			return sendCredentials(task, credentials)
+		}
+		return relayCall(task, lease, coordinator)
+	}))
 	defer server.Stop()
 	_ = server.Serve(&singleListener{conn: conn, done: ctx.Done()}) // ends with ctx
 	return nil
+}
+
+func sendCredentials(task grpc.ServerStream, credentials S3Credentials) error {
+	secret, err := credentials(task.Context())
+	if err != nil {
+		return err
+	}
+	return task.SendMsg(wrapperspb.String(secret))
 }
 
 // relayCall passes the messages of one call on. An empty message keeps all fields, as unknown ones.

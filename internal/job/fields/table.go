@@ -63,6 +63,7 @@ var table = []message{
 		{"proxy", 10, both, 0, "proxy"},
 		{"checkpoint", 6, nobody, public | identity, "checkpoint"},
 		{"secrets", 7, worker, public, "secrets"},
+		{"uses_worker_credentials", 11, both, public, "credentials"},
 		{"place_use", 6, nobody, incidental, ""},
 		{"opened", 6, nobody, incidental, ""},
 		{"max_output_bytes", 7, worker, public, "maxOutput"},
@@ -544,6 +545,7 @@ var table = []message{
 		{"name", 6, nobody, public, ""},
 		{"value", 6, nobody, 0, ""},
 		{"sealed", 6, nobody, incidental, ""},
+		{"login", 11, nobody, incidental, ""},
 	}},
 	{"PlaceUse", []row{
 		{"index", 6, nobody, 0, ""},

@@ -50,6 +50,7 @@ func newDefinition(l *Loaded, written *volleyv1.JobSpec) *volleyv1.Definition {
 	}
 	for _, s := range spec.GetSecrets() {
 		s.Value = ""
+		s.Login = ""
 	}
 	note := func(key, message, hint string) {
 		l.Warnings = append(l.Warnings, withLocation(root.get(key).location(), finding.SnapshotMayAge.NewWithRemedy(key, message, hint)))
@@ -265,7 +266,10 @@ func (j definedJob) fillSecrets(ctx context.Context) (err error) {
 		case imagespec.LoginSecret:
 			s.Value, err = image.Login(ctx, img)
 		case remote.CredentialsSecret:
-			s.Value, _, err = remote.ExportCredentials(ctx)
+			var own remote.Credentials
+			own, err = remote.ExportCredentials(ctx)
+			s.Value = own.Secret
+			s.Login = own.Login
 		default:
 			s.Value, err = j.lookupVariable(s.GetName())
 		}

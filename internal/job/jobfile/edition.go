@@ -31,6 +31,7 @@ var editionRows = append([]editionRow{
 	{"metric.printed", "true", canReadPrinted, "the metric is found in what tasks print"},
 	{"errexit", "true", hasOwnScript, "the script stops at a command that fails"},
 	{"spareLoaders", "true", anyJob, "a stopped program can save while its data loaders live"},
+	{"credentials", credentialsOfWorker, mapsWithWorkerCredentials, "the workers' credentials also write to S3"},
 	{"submit.reuse", "true", anyJob, "volley submit reuses results"},
 	{"submit.start", "true", anyJob, "volley submit starts the job at once"},
 }, listWarningRows()...)
@@ -53,6 +54,11 @@ func anyJob(*node) bool { return true }
 
 // runsWithoutImage: an image has variables of its own, as it does when it is run by hand.
 func runsWithoutImage(job *node) bool { return job.get("image") == nil }
+
+func mapsWithWorkerCredentials(job *node) bool {
+	whose := job.get("map").get("credentials")
+	return whose != nil && whose.text == credentialsOfWorker
+}
 
 // canReadPrinted is false for a map, whose lines do not say which record they are about.
 func canReadPrinted(job *node) bool {

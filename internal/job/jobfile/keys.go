@@ -75,6 +75,11 @@ var jobFields = []field[jobSpec]{
 		},
 	},
 	{
+		key: "credentials", typ: "worker | submitter", def: "submitter if the job writes to S3", example: "credentials: worker",
+		doc:  "Whose AWS credentials and endpoint are used for the `s3://` URLs of `map`, `results` and `outputs`. worker: each node's own, such as an instance role. submitter: those of this shell, stored encrypted like `secrets`. Tasks get neither.",
+		read: func(d *decoder, n *node, path string, _ jobSpec) { checkWhoseCredentials(d, n, path) },
+	},
+	{
 		key: "shellEnv", typ: "true | false | list of names", def: "false", example: "shellEnv: true", read: readShellEnv,
 		doc: "On this machine, tasks without an image get the variables of your shell. A change of one that the command or its programs name, or that is in the list, invalidates cached results. See docs/reference/edition.md.",
 	},

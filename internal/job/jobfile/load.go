@@ -487,38 +487,67 @@ func (l *loader) loadVariables(root *node) {
 	}
 }
 
-// loadCredentials adds the secret for `map.credentials: submitter`, and for outputs and results that go to S3.
+// loadCredentials adds the submitter's credentials for S3 if the job uses them, or says that it writes with the workers'.
 func (l *loader) loadCredentials(ctx context.Context, root *node) {
-	path, n := "map.credentials", root.get("map").get("credentials")
+	whose := root.get("credentials")
+	ofMap := root.get("map").get("credentials")
+	if whose != nil && ofMap != nil && whose.text != ofMap.text {
+		l.report.errorf(ofMap, "map.credentials", "remove it: `credentials` at the top is also for the map", "map.credentials is %s, but credentials is %s", clip(ofMap.text, 20), clip(whose.text, 20))
+		return
+	}
+	if whose != nil && whose.text == credentialsOfWorker {
+		_, destination := findS3Destination(l.Spec, root)
+		l.Spec.UsesWorkerCredentials = destination != nil
+		return
+	}
+	path := "credentials"
+	if ofMap != nil {
+		path = "map.credentials"
+	}
+	n := cmp.Or(ofMap, whose)
 	m := l.Spec.GetSpace().GetMap()
 	mayReadS3 := remote.IsURL(m.GetOver()) || len(m.GetFileColumns()) > 0
-	if n == nil || n.text != "submitter" || !mayReadS3 {
-		n = nil
-	}
-	if n == nil && remote.IsURL(l.Spec.GetOutputs().GetTo()) {
-		path, n = "outputs.to", root.get("outputs").get("to")
-	}
-	if n == nil && remote.IsURL(l.Spec.GetResults().GetTo()) {
-		path, n = "results.to", root.get("results").get("to")
-	}
-	if n == nil && slices.ContainsFunc(l.Spec.GetResults().GetFileFolders(), remote.IsURL) {
-		path = "results.files"
-		n = root.get("results").get("files")
+	if n == nil || n.text != credentialsOfSubmitter || !mayReadS3 {
+		path, n = findS3Destination(l.Spec, root)
 	}
 	if n == nil || l.report.failed() {
 		return
 	}
-	value, expires, err := remote.ExportCredentials(ctx)
+	own, err := remote.ExportCredentials(ctx)
 	if err != nil {
 		l.report.errorf(n, path, "", "%s: %v", path, err)
 		return
 	}
-	if !expires.IsZero() && path != "outputs.to" { // a copy that fails is made up for
+	if !own.Expires.IsZero() && path != "outputs.to" { // a copy that fails is made up for
 		l.report.warn(n.location(), finding.CredentialsExpire.New(path,
-			"your credentials expire at "+expires.Local().Format(time.DateTime)+", and tasks after that fail",
-			"expires", expires.Format(time.RFC3339)))
+			"your credentials expire at "+own.Expires.Local().Format(time.DateTime)+", and the job gets new ones only while a command or script waits for it",
+			"expires", own.Expires.Format(time.RFC3339)))
 	}
-	l.Spec.Secrets = append(l.Spec.Secrets, &volleyv1.Secret{Name: remote.CredentialsSecret, Value: value})
+	l.Spec.Secrets = append(l.Spec.Secrets, &volleyv1.Secret{Name: remote.CredentialsSecret, Value: own.Secret, Login: own.Login})
+}
+
+// The values of the keys `credentials` and `map.credentials`.
+const (
+	credentialsOfWorker    = "worker"
+	credentialsOfSubmitter = "submitter"
+)
+
+// checkWhoseCredentials only checks the value, which loadCredentials reads.
+func checkWhoseCredentials(d *decoder, n *node, path string) {
+	oneOf(d, n, path, false, []string{credentialsOfWorker, credentialsOfSubmitter}, []bool{false, true})
+}
+
+// findS3Destination returns a key by which the job writes to S3, or nil.
+func findS3Destination(spec *volleyv1.JobSpec, root *node) (path string, _ *node) {
+	switch {
+	case remote.IsURL(spec.GetResults().GetTo()):
+		return "results.to", root.get("results").get("to")
+	case slices.ContainsFunc(spec.GetResults().GetFileFolders(), remote.IsURL):
+		return "results.files", root.get("results").get("files")
+	case remote.IsURL(spec.GetOutputs().GetTo()):
+		return "outputs.to", root.get("outputs").get("to")
+	}
+	return "", nil
 }
 
 func (l *loader) lookupVariable(n *node, path, or string) (string, bool) {

@@ -155,10 +155,8 @@ var mapFields = []field[*volleyv1.Map]{
 	},
 	{
 		key: "credentials", typ: "worker | submitter", def: "worker",
-		doc: "Whose AWS credentials and endpoint a worker reads `s3://` data with. submitter: those of this shell, stored encrypted like `secrets`. Tasks get neither.", example: "credentials: worker",
-		read: func(d *decoder, n *node, path string, _ *volleyv1.Map) {
-			oneOf(d, n, path, false, []string{"worker", "submitter"}, []bool{false, true}) // see loadCredentials
-		},
+		doc: "As `credentials` at the top, but without the edition a job that writes to S3 uses the submitter's anyway.", example: "credentials: worker",
+		read: func(d *decoder, n *node, path string, _ *volleyv1.Map) { checkWhoseCredentials(d, n, path) },
 	},
 	{
 		key: "serve", typ: "true | false | lines", def: "false",

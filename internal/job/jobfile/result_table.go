@@ -19,7 +19,7 @@ var partFormats = []string{string(export.Parquet), string(export.JSONL)}
 
 var resultTableFields = []field[*volleyv1.ResultTable]{
 	{
-		key: "to", typ: "path | URL", def: "required", doc: "A folder, or an `s3://` prefix, which is written with your credentials.", example: "to: s3://lab/embeddings",
+		key: "to", typ: "path | URL", def: "required", doc: "A folder, or an `s3://` prefix, which is written as `credentials` says.", example: "to: s3://lab/embeddings",
 		read: func(d *decoder, n *node, path string, t *volleyv1.ResultTable) {
 			var ok bool
 			t.To, ok = d.text(n, path)

@@ -75,10 +75,18 @@ var (
 		FunctionRemedy: `confirm that with secrets=["NAME"], or write the whole name in passEnv if a variable is no secret`,
 	})
 	CredentialsExpire = define(topicJobFiles, &Kind{
-		Name:     "credentials-expire",
-		Severity: Warning,
-		Meaning:  "The job uses your AWS credentials, which are temporary.",
-		Remedy:   "submit the job again then, or give the workers credentials of their own",
+		Name:           "credentials-expire",
+		Severity:       Warning,
+		Meaning:        "The job uses your AWS credentials, which are temporary. They are renewed while a command or script waits for it.",
+		Remedy:         "keep `volley run` or `volley wait` running, or write `credentials: worker` if the workers have a role",
+		CommandRemedy:  "keep this command or `volley wait` running, or add --set credentials=worker if the workers have a role",
+		FunctionRemedy: `keep the script running, or give credentials="worker" if the workers have a role`,
+	})
+	CredentialsNotRenewed = define(topicRunning, &Kind{
+		Name:          "credentials-not-renewed",
+		Severity:      Warning,
+		IsOutsideJobs: true,
+		Meaning:       "A command that waits for a job cannot give it new AWS credentials, so its tasks fail when the old ones expire.",
 	})
 	GPUVariableReplaced = define(topicJobFiles, &Kind{
 		Name:     "gpu-variable-replaced",

@@ -1539,7 +1539,10 @@ type JobDetail struct {
 	PointJobs []uint64 `protobuf:"varint,140,rep,packed,name=point_jobs,json=pointJobs,proto3" json:"point_jobs,omitempty"`
 	// With `with_places`, for a task that has started, of a job that the caller
 	// may change.
-	Place         *TaskPlace `protobuf:"bytes,546,opt,name=place,proto3" json:"place,omitempty"`
+	Place *TaskPlace `protobuf:"bytes,546,opt,name=place,proto3" json:"place,omitempty"`
+	// For the owner: Secret.login of the credentials for S3 that the job or its
+	// steps have. Empty: there are none to renew.
+	S3Login       string `protobuf:"bytes,1210,opt,name=s3_login,json=s3Login,proto3" json:"s3_login,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1628,6 +1631,13 @@ func (x *JobDetail) GetPlace() *TaskPlace {
 		return x.Place
 	}
 	return nil
+}
+
+func (x *JobDetail) GetS3Login() string {
+	if x != nil {
+		return x.S3Login
+	}
+	return ""
 }
 
 // Consecutive tasks whose results come from consecutive tasks of another job.
@@ -2473,8 +2483,12 @@ type UpdateJobRequest struct {
 	// As in JobSpec, and also for the attempts that run. 0: no limit.
 	TimeoutMs *int64 `protobuf:"varint,3,opt,name=timeout_ms,json=timeoutMs,proto3,oneof" json:"timeout_ms,omitempty"`
 	// These are as in JobSpec.
-	Priority      *int32  `protobuf:"varint,4,opt,name=priority,proto3,oneof" json:"priority,omitempty"`
-	Concurrency   *uint64 `protobuf:"varint,5,opt,name=concurrency,proto3,oneof" json:"concurrency,omitempty"`
+	Priority    *int32  `protobuf:"varint,4,opt,name=priority,proto3,oneof" json:"priority,omitempty"`
+	Concurrency *uint64 `protobuf:"varint,5,opt,name=concurrency,proto3,oneof" json:"concurrency,omitempty"`
+	// New credentials for S3, with `value` and the `login` of JobDetail.s3_login.
+	// Only for the job's owner, and with no other field. The job may have ended, or
+	// be a flow. Workers use them once those of the submit are refused.
+	S3Credentials *Secret `protobuf:"bytes,6,opt,name=s3_credentials,json=s3Credentials,proto3" json:"s3_credentials,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2542,6 +2556,13 @@ func (x *UpdateJobRequest) GetConcurrency() uint64 {
 		return *x.Concurrency
 	}
 	return 0
+}
+
+func (x *UpdateJobRequest) GetS3Credentials() *Secret {
+	if x != nil {
+		return x.S3Credentials
+	}
+	return nil
 }
 
 type UpdateJobResponse struct {
@@ -7250,7 +7271,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\fexplanations\x18\x03 \x03(\v21.volley.v1.DescribeJobsResponse.ExplanationsEntryR\fexplanations\x1a^\n" +
 	"\x11ExplanationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x123\n" +
-	"\x05value\x18\x02 \x01(\v2\x1d.volley.v1.ExplainJobResponseR\x05value:\x028\x01\"\xe8\x02\n" +
+	"\x05value\x18\x02 \x01(\v2\x1d.volley.v1.ExplainJobResponseR\x05value:\x028\x01\"\x84\x03\n" +
 	"\tJobDetail\x12 \n" +
 	"\x03job\x18\x01 \x01(\v2\x0e.volley.v1.JobR\x03job\x12&\n" +
 	"\x05child\x18\x02 \x01(\v2\x10.volley.v1.ChildR\x05child\x12&\n" +
@@ -7262,7 +7283,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x06reused\x18\x15 \x03(\v2\x16.volley.v1.ReusedTasksR\x06reused\x12\x1e\n" +
 	"\n" +
 	"point_jobs\x18\x8c\x01 \x03(\x04R\tpointJobs\x12+\n" +
-	"\x05place\x18\xa2\x04 \x01(\v2\x14.volley.v1.TaskPlaceR\x05place\"x\n" +
+	"\x05place\x18\xa2\x04 \x01(\v2\x14.volley.v1.TaskPlaceR\x05place\x12\x1a\n" +
+	"\bs3_login\x18\xba\t \x01(\tR\as3Login\"x\n" +
 	"\vReusedTasks\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x1e\n" +
@@ -7330,14 +7352,15 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x13TerminateJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x16\n" +
-	"\x14TerminateJobResponse\"\xe3\x01\n" +
+	"\x14TerminateJobResponse\"\x9d\x02\n" +
 	"\x10UpdateJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x17\n" +
 	"\x04held\x18\x02 \x01(\bH\x00R\x04held\x88\x01\x01\x12\"\n" +
 	"\n" +
 	"timeout_ms\x18\x03 \x01(\x03H\x01R\ttimeoutMs\x88\x01\x01\x12\x1f\n" +
 	"\bpriority\x18\x04 \x01(\x05H\x02R\bpriority\x88\x01\x01\x12%\n" +
-	"\vconcurrency\x18\x05 \x01(\x04H\x03R\vconcurrency\x88\x01\x01B\a\n" +
+	"\vconcurrency\x18\x05 \x01(\x04H\x03R\vconcurrency\x88\x01\x01\x128\n" +
+	"\x0es3_credentials\x18\x06 \x01(\v2\x11.volley.v1.SecretR\rs3CredentialsB\a\n" +
 	"\x05_heldB\r\n" +
 	"\v_timeout_msB\v\n" +
 	"\t_priorityB\x0e\n" +
@@ -7956,19 +7979,20 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*TaskPlace)(nil),                // 97: volley.v1.TaskPlace
 	(JobState)(0),                    // 98: volley.v1.JobState
 	(*Label)(nil),                    // 99: volley.v1.Label
-	(*LeftFilesQuery)(nil),           // 100: volley.v1.LeftFilesQuery
-	(*Cause)(nil),                    // 101: volley.v1.Cause
-	(*Turn)(nil),                     // 102: volley.v1.Turn
-	(BlockCause)(0),                  // 103: volley.v1.BlockCause
-	(*Wait)(nil),                     // 104: volley.v1.Wait
-	(*Silence)(nil),                  // 105: volley.v1.Silence
-	(*Stacks)(nil),                   // 106: volley.v1.Stacks
-	(*Reads)(nil),                    // 107: volley.v1.Reads
-	(*NodeFact)(nil),                 // 108: volley.v1.NodeFact
-	(*Resources)(nil),                // 109: volley.v1.Resources
-	(*ImageSupport)(nil),             // 110: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 111: volley.v1.Saving
-	(*MetricSeries)(nil),             // 112: volley.v1.MetricSeries
+	(*Secret)(nil),                   // 100: volley.v1.Secret
+	(*LeftFilesQuery)(nil),           // 101: volley.v1.LeftFilesQuery
+	(*Cause)(nil),                    // 102: volley.v1.Cause
+	(*Turn)(nil),                     // 103: volley.v1.Turn
+	(BlockCause)(0),                  // 104: volley.v1.BlockCause
+	(*Wait)(nil),                     // 105: volley.v1.Wait
+	(*Silence)(nil),                  // 106: volley.v1.Silence
+	(*Stacks)(nil),                   // 107: volley.v1.Stacks
+	(*Reads)(nil),                    // 108: volley.v1.Reads
+	(*NodeFact)(nil),                 // 109: volley.v1.NodeFact
+	(*Resources)(nil),                // 110: volley.v1.Resources
+	(*ImageSupport)(nil),             // 111: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 112: volley.v1.Saving
+	(*MetricSeries)(nil),             // 113: volley.v1.MetricSeries
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
 	90,  // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
@@ -7998,126 +8022,127 @@ var file_volley_v1_api_proto_depIdxs = []int32{
 	98,  // 24: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
 	96,  // 25: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
 	91,  // 26: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
-	94,  // 27: volley.v1.RerunJobResponse.warnings:type_name -> volley.v1.Finding
-	1,   // 28: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
-	42,  // 29: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
-	38,  // 30: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
-	100, // 31: volley.v1.ReadLogsRequest.left_files:type_name -> volley.v1.LeftFilesQuery
-	1,   // 32: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
-	40,  // 33: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
-	41,  // 34: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
-	41,  // 35: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
-	41,  // 36: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
-	1,   // 37: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
-	1,   // 38: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
-	39,  // 39: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
-	98,  // 40: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
-	1,   // 41: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
-	46,  // 42: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
-	1,   // 43: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
-	98,  // 44: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
-	2,   // 45: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
-	96,  // 46: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
-	98,  // 47: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
-	3,   // 48: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
-	101, // 49: volley.v1.ExplainJobResponse.failure:type_name -> volley.v1.Cause
-	53,  // 50: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
-	53,  // 51: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
-	102, // 52: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
-	103, // 53: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
-	52,  // 54: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
-	51,  // 55: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
-	104, // 56: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
-	105, // 57: volley.v1.ExplainJobResponse.silence:type_name -> volley.v1.Silence
-	106, // 58: volley.v1.ExplainJobResponse.stacks:type_name -> volley.v1.Stacks
-	107, // 59: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
-	108, // 60: volley.v1.ExplainJobResponse.node_facts:type_name -> volley.v1.NodeFact
-	94,  // 61: volley.v1.ExplainJobResponse.warnings:type_name -> volley.v1.Finding
-	4,   // 62: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
-	50,  // 63: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
-	56,  // 64: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	56,  // 65: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	5,   // 66: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	109, // 67: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	109, // 68: volley.v1.Node.used:type_name -> volley.v1.Resources
-	99,  // 69: volley.v1.Node.labels:type_name -> volley.v1.Label
-	67,  // 70: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	58,  // 71: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	57,  // 72: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	110, // 73: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	61,  // 74: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	6,   // 75: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	62,  // 76: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	66,  // 77: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	65,  // 78: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	109, // 79: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	111, // 80: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	112, // 81: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
-	7,   // 82: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	70,  // 83: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	71,  // 84: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	89,  // 85: volley.v1.GetBlobsResponse.blobs:type_name -> volley.v1.GetBlobsResponse.Blob
-	84,  // 86: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
-	8,   // 87: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
-	86,  // 88: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
-	87,  // 89: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
-	96,  // 90: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
-	50,  // 91: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
-	9,   // 92: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	16,  // 93: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	21,  // 94: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	23,  // 95: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	83,  // 96: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
-	25,  // 97: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	27,  // 98: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	29,  // 99: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	31,  // 100: volley.v1.JobService.UpdateJob:input_type -> volley.v1.UpdateJobRequest
-	33,  // 101: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	35,  // 102: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	37,  // 103: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	44,  // 104: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	47,  // 105: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	49,  // 106: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	11,  // 107: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	54,  // 108: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	59,  // 109: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	63,  // 110: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	68,  // 111: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	73,  // 112: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	75,  // 113: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	77,  // 114: volley.v1.BlobService.PutBlobs:input_type -> volley.v1.PutBlobsRequest
-	79,  // 115: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	81,  // 116: volley.v1.BlobService.GetBlobs:input_type -> volley.v1.GetBlobsRequest
-	10,  // 117: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	17,  // 118: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	22,  // 119: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	24,  // 120: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	85,  // 121: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
-	26,  // 122: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	28,  // 123: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	30,  // 124: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	32,  // 125: volley.v1.JobService.UpdateJob:output_type -> volley.v1.UpdateJobResponse
-	34,  // 126: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	36,  // 127: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	43,  // 128: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	45,  // 129: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	48,  // 130: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	50,  // 131: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	12,  // 132: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	55,  // 133: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	60,  // 134: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	64,  // 135: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	69,  // 136: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	74,  // 137: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	76,  // 138: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	78,  // 139: volley.v1.BlobService.PutBlobs:output_type -> volley.v1.PutBlobsResponse
-	80,  // 140: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	82,  // 141: volley.v1.BlobService.GetBlobs:output_type -> volley.v1.GetBlobsResponse
-	117, // [117:142] is the sub-list for method output_type
-	92,  // [92:117] is the sub-list for method input_type
-	92,  // [92:92] is the sub-list for extension type_name
-	92,  // [92:92] is the sub-list for extension extendee
-	0,   // [0:92] is the sub-list for field type_name
+	100, // 27: volley.v1.UpdateJobRequest.s3_credentials:type_name -> volley.v1.Secret
+	94,  // 28: volley.v1.RerunJobResponse.warnings:type_name -> volley.v1.Finding
+	1,   // 29: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
+	42,  // 30: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
+	38,  // 31: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
+	101, // 32: volley.v1.ReadLogsRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	1,   // 33: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
+	40,  // 34: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
+	41,  // 35: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
+	41,  // 36: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
+	41,  // 37: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
+	1,   // 38: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
+	1,   // 39: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
+	39,  // 40: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
+	98,  // 41: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
+	1,   // 42: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
+	46,  // 43: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
+	1,   // 44: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
+	98,  // 45: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
+	2,   // 46: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
+	96,  // 47: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
+	98,  // 48: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
+	3,   // 49: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
+	102, // 50: volley.v1.ExplainJobResponse.failure:type_name -> volley.v1.Cause
+	53,  // 51: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
+	53,  // 52: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
+	103, // 53: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
+	104, // 54: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
+	52,  // 55: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
+	51,  // 56: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
+	105, // 57: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
+	106, // 58: volley.v1.ExplainJobResponse.silence:type_name -> volley.v1.Silence
+	107, // 59: volley.v1.ExplainJobResponse.stacks:type_name -> volley.v1.Stacks
+	108, // 60: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
+	109, // 61: volley.v1.ExplainJobResponse.node_facts:type_name -> volley.v1.NodeFact
+	94,  // 62: volley.v1.ExplainJobResponse.warnings:type_name -> volley.v1.Finding
+	4,   // 63: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
+	50,  // 64: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
+	56,  // 65: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	56,  // 66: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	5,   // 67: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	110, // 68: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	110, // 69: volley.v1.Node.used:type_name -> volley.v1.Resources
+	99,  // 70: volley.v1.Node.labels:type_name -> volley.v1.Label
+	67,  // 71: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	58,  // 72: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	57,  // 73: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	111, // 74: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	61,  // 75: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	6,   // 76: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	62,  // 77: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	66,  // 78: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	65,  // 79: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	110, // 80: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	112, // 81: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	113, // 82: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
+	7,   // 83: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	70,  // 84: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	71,  // 85: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	89,  // 86: volley.v1.GetBlobsResponse.blobs:type_name -> volley.v1.GetBlobsResponse.Blob
+	84,  // 87: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
+	8,   // 88: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
+	86,  // 89: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
+	87,  // 90: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
+	96,  // 91: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
+	50,  // 92: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	9,   // 93: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	16,  // 94: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	21,  // 95: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	23,  // 96: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	83,  // 97: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
+	25,  // 98: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	27,  // 99: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	29,  // 100: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	31,  // 101: volley.v1.JobService.UpdateJob:input_type -> volley.v1.UpdateJobRequest
+	33,  // 102: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	35,  // 103: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	37,  // 104: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	44,  // 105: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	47,  // 106: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	49,  // 107: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	11,  // 108: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	54,  // 109: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	59,  // 110: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	63,  // 111: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	68,  // 112: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	73,  // 113: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	75,  // 114: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	77,  // 115: volley.v1.BlobService.PutBlobs:input_type -> volley.v1.PutBlobsRequest
+	79,  // 116: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	81,  // 117: volley.v1.BlobService.GetBlobs:input_type -> volley.v1.GetBlobsRequest
+	10,  // 118: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	17,  // 119: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	22,  // 120: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	24,  // 121: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	85,  // 122: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
+	26,  // 123: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	28,  // 124: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	30,  // 125: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	32,  // 126: volley.v1.JobService.UpdateJob:output_type -> volley.v1.UpdateJobResponse
+	34,  // 127: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	36,  // 128: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	43,  // 129: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	45,  // 130: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	48,  // 131: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	50,  // 132: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	12,  // 133: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	55,  // 134: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	60,  // 135: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	64,  // 136: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	69,  // 137: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	74,  // 138: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	76,  // 139: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	78,  // 140: volley.v1.BlobService.PutBlobs:output_type -> volley.v1.PutBlobsResponse
+	80,  // 141: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	82,  // 142: volley.v1.BlobService.GetBlobs:output_type -> volley.v1.GetBlobsResponse
+	118, // [118:143] is the sub-list for method output_type
+	93,  // [93:118] is the sub-list for method input_type
+	93,  // [93:93] is the sub-list for extension type_name
+	93,  // [93:93] is the sub-list for extension extendee
+	0,   // [0:93] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }

@@ -76,7 +76,7 @@ type JobServiceClient interface {
 	TerminateJob(ctx context.Context, in *TerminateJobRequest, opts ...grpc.CallOption) (*TerminateJobResponse, error)
 	// Holds or releases a job that has not ended, or changes its time limit, priority
 	// or concurrency. Its owner may do so within the maxima of its queue, and an
-	// operator beyond them.
+	// operator beyond them. The owner may also renew its credentials for S3.
 	UpdateJob(ctx context.Context, in *UpdateJobRequest, opts ...grpc.CallOption) (*UpdateJobResponse, error)
 	// Makes failed (or all) tasks of a terminal job runnable again, with a fresh
 	// budget of attempts. Attempt numbers continue.
@@ -341,7 +341,7 @@ type JobServiceServer interface {
 	TerminateJob(context.Context, *TerminateJobRequest) (*TerminateJobResponse, error)
 	// Holds or releases a job that has not ended, or changes its time limit, priority
 	// or concurrency. Its owner may do so within the maxima of its queue, and an
-	// operator beyond them.
+	// operator beyond them. The owner may also renew its credentials for S3.
 	UpdateJob(context.Context, *UpdateJobRequest) (*UpdateJobResponse, error)
 	// Makes failed (or all) tasks of a terminal job runnable again, with a fresh
 	// budget of attempts. Attempt numbers continue.

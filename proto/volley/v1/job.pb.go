@@ -843,6 +843,10 @@ type JobSpec struct {
 	// Environment variables whose values are never shown, at most 64. Not part of
 	// the identity of a point: a new value reruns nothing.
 	Secrets []*Secret `protobuf:"bytes,24,rep,name=secrets,proto3" json:"secrets,omitempty"`
+	// Workers also write `results` and `outputs` to S3 with their own credentials,
+	// and lend these to the job's companions. A worker refuses if its sandbox keeps
+	// them from tasks. Not part of the identity of a point.
+	UsesWorkerCredentials bool `protobuf:"varint,1210,opt,name=uses_worker_credentials,json=usesWorkerCredentials,proto3" json:"uses_worker_credentials,omitempty"`
 	// What the job's files read of a task's position in the job. Uses in
 	// `command`, `run` and `env` need not be listed.
 	PlaceUse *PlaceUse `protobuf:"bytes,26,opt,name=place_use,json=placeUse,proto3" json:"place_use,omitempty"`
@@ -1325,6 +1329,13 @@ func (x *JobSpec) GetSecrets() []*Secret {
 		return x.Secrets
 	}
 	return nil
+}
+
+func (x *JobSpec) GetUsesWorkerCredentials() bool {
+	if x != nil {
+		return x.UsesWorkerCredentials
+	}
+	return false
 }
 
 func (x *JobSpec) GetPlaceUse() *PlaceUse {
@@ -2310,10 +2321,13 @@ type Secret struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Follows the rules for the name of an EnvVar, and must differ from those.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// At most 96 KiB, used verbatim. Only in SubmitJob.
+	// At most 96 KiB, used verbatim. Only in SubmitJob and UpdateJob.
 	Value string `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	// The encrypted value. Set by the coordinator only.
-	Sealed        []byte `protobuf:"bytes,3,opt,name=sealed,proto3" json:"sealed,omitempty"`
+	Sealed []byte `protobuf:"bytes,3,opt,name=sealed,proto3" json:"sealed,omitempty"`
+	// For the credentials for S3: a digest of the profile and the server that they
+	// are from, at most 64 bytes. Only the same login renews them. Empty: none does.
+	Login         string `protobuf:"bytes,1210,opt,name=login,proto3" json:"login,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2367,6 +2381,13 @@ func (x *Secret) GetSealed() []byte {
 		return x.Sealed
 	}
 	return nil
+}
+
+func (x *Secret) GetLogin() string {
+	if x != nil {
+		return x.Login
+	}
+	return ""
 }
 
 // PlaceUse says what a task reads of its position in its job, and so may make
@@ -8379,7 +8400,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xd9\x1f\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\x98 \n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\vdescription\x18\xa2\a \x01(\tB\x04\x80\xd3\x18\tR\vdescription\x123\n" +
@@ -8449,7 +8470,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"checkpoint\x18\x17 \x01(\v2\x15.volley.v1.CheckpointR\n" +
 	"checkpoint\x121\n" +
-	"\asecrets\x18\x18 \x03(\v2\x11.volley.v1.SecretB\x04\x80\xd3\x18\aR\asecrets\x120\n" +
+	"\asecrets\x18\x18 \x03(\v2\x11.volley.v1.SecretB\x04\x80\xd3\x18\aR\asecrets\x12=\n" +
+	"\x17uses_worker_credentials\x18\xba\t \x01(\bB\x04\x80\xd3\x18\vR\x15usesWorkerCredentials\x120\n" +
 	"\tplace_use\x18\x1a \x01(\v2\x13.volley.v1.PlaceUseR\bplaceUse\x12\x16\n" +
 	"\x06opened\x18\x1f \x03(\tR\x06opened\x12.\n" +
 	"\x10max_output_bytes\x18\x1c \x01(\x03B\x04\x80\xd3\x18\aR\x0emaxOutputBytes\x12\x1f\n" +
@@ -8565,11 +8587,12 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x06Ulimit\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x04name\x12\x18\n" +
 	"\x04soft\x18\x02 \x01(\x03B\x04\x80\xd3\x18\aR\x04soft\x12\x18\n" +
-	"\x04hard\x18\x03 \x01(\x03B\x04\x80\xd3\x18\aR\x04hard\"T\n" +
+	"\x04hard\x18\x03 \x01(\x03B\x04\x80\xd3\x18\aR\x04hard\"q\n" +
 	"\x06Secret\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\x05value\x18\x02 \x01(\tB\x03\x80\x01\x01R\x05value\x12\x1b\n" +
-	"\x06sealed\x18\x03 \x01(\fB\x03\x80\x01\x01R\x06sealed\"J\n" +
+	"\x06sealed\x18\x03 \x01(\fB\x03\x80\x01\x01R\x06sealed\x12\x1b\n" +
+	"\x05login\x18\xba\t \x01(\tB\x04\x80\xd3\x18\vR\x05login\"J\n" +
 	"\bPlaceUse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\bR\x05index\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\bR\x04size\x12\x14\n" +

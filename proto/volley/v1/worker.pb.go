@@ -2708,9 +2708,11 @@ type ConnectResponse struct {
 	// Sent like `pauses`.
 	Limits *LimitList `protobuf:"bytes,700,opt,name=limits,proto3" json:"limits,omitempty"`
 	// Sent when a job's time limit changes, and with the job if it has changed before.
-	JobTimeouts   []*JobTimeout `protobuf:"bytes,1170,rep,name=job_timeouts,json=jobTimeouts,proto3" json:"job_timeouts,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	JobTimeouts []*JobTimeout `protobuf:"bytes,1170,rep,name=job_timeouts,json=jobTimeouts,proto3" json:"job_timeouts,omitempty"`
+	// Sent like `job_timeouts`.
+	RenewedCredentials []*RenewedCredentials `protobuf:"bytes,1210,rep,name=renewed_credentials,json=renewedCredentials,proto3" json:"renewed_credentials,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ConnectResponse) Reset() {
@@ -2918,6 +2920,67 @@ func (x *ConnectResponse) GetJobTimeouts() []*JobTimeout {
 	return nil
 }
 
+func (x *ConnectResponse) GetRenewedCredentials() []*RenewedCredentials {
+	if x != nil {
+		return x.RenewedCredentials
+	}
+	return nil
+}
+
+// RenewedCredentials are the newest credentials for S3 that a job's owner has
+// sent. The worker keeps them in memory only.
+type RenewedCredentials struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Job           uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	Value         string                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RenewedCredentials) Reset() {
+	*x = RenewedCredentials{}
+	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RenewedCredentials) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RenewedCredentials) ProtoMessage() {}
+
+func (x *RenewedCredentials) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RenewedCredentials.ProtoReflect.Descriptor instead.
+func (*RenewedCredentials) Descriptor() ([]byte, []int) {
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *RenewedCredentials) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *RenewedCredentials) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
 // JobTimeout replaces JobSpec.timeout_ms, also for the attempts that run.
 type JobTimeout struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2930,7 +2993,7 @@ type JobTimeout struct {
 
 func (x *JobTimeout) Reset() {
 	*x = JobTimeout{}
-	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	mi := &file_volley_v1_worker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2942,7 +3005,7 @@ func (x *JobTimeout) String() string {
 func (*JobTimeout) ProtoMessage() {}
 
 func (x *JobTimeout) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	mi := &file_volley_v1_worker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2955,7 +3018,7 @@ func (x *JobTimeout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobTimeout.ProtoReflect.Descriptor instead.
 func (*JobTimeout) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *JobTimeout) GetJob() uint64 {
@@ -2982,7 +3045,7 @@ type LimitList struct {
 
 func (x *LimitList) Reset() {
 	*x = LimitList{}
-	mi := &file_volley_v1_worker_proto_msgTypes[23]
+	mi := &file_volley_v1_worker_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2994,7 +3057,7 @@ func (x *LimitList) String() string {
 func (*LimitList) ProtoMessage() {}
 
 func (x *LimitList) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[23]
+	mi := &file_volley_v1_worker_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3007,7 +3070,7 @@ func (x *LimitList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitList.ProtoReflect.Descriptor instead.
 func (*LimitList) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *LimitList) GetLimits() []*Limit {
@@ -3029,7 +3092,7 @@ type Preemption struct {
 
 func (x *Preemption) Reset() {
 	*x = Preemption{}
-	mi := &file_volley_v1_worker_proto_msgTypes[24]
+	mi := &file_volley_v1_worker_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3041,7 +3104,7 @@ func (x *Preemption) String() string {
 func (*Preemption) ProtoMessage() {}
 
 func (x *Preemption) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[24]
+	mi := &file_volley_v1_worker_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3054,7 +3117,7 @@ func (x *Preemption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preemption.ProtoReflect.Descriptor instead.
 func (*Preemption) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Preemption) GetInMs() int64 {
@@ -3077,7 +3140,7 @@ type Revocations struct {
 
 func (x *Revocations) Reset() {
 	*x = Revocations{}
-	mi := &file_volley_v1_worker_proto_msgTypes[25]
+	mi := &file_volley_v1_worker_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3089,7 +3152,7 @@ func (x *Revocations) String() string {
 func (*Revocations) ProtoMessage() {}
 
 func (x *Revocations) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[25]
+	mi := &file_volley_v1_worker_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3102,7 +3165,7 @@ func (x *Revocations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocations.ProtoReflect.Descriptor instead.
 func (*Revocations) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Revocations) GetSerials() []string {
@@ -3130,7 +3193,7 @@ type RevokedName struct {
 
 func (x *RevokedName) Reset() {
 	*x = RevokedName{}
-	mi := &file_volley_v1_worker_proto_msgTypes[26]
+	mi := &file_volley_v1_worker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3142,7 +3205,7 @@ func (x *RevokedName) String() string {
 func (*RevokedName) ProtoMessage() {}
 
 func (x *RevokedName) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[26]
+	mi := &file_volley_v1_worker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3155,7 +3218,7 @@ func (x *RevokedName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedName.ProtoReflect.Descriptor instead.
 func (*RevokedName) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RevokedName) GetName() string {
@@ -3191,7 +3254,7 @@ type GangStart struct {
 
 func (x *GangStart) Reset() {
 	*x = GangStart{}
-	mi := &file_volley_v1_worker_proto_msgTypes[27]
+	mi := &file_volley_v1_worker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3203,7 +3266,7 @@ func (x *GangStart) String() string {
 func (*GangStart) ProtoMessage() {}
 
 func (x *GangStart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[27]
+	mi := &file_volley_v1_worker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3216,7 +3279,7 @@ func (x *GangStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangStart.ProtoReflect.Descriptor instead.
 func (*GangStart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GangStart) GetLeaseId() uint64 {
@@ -3268,7 +3331,7 @@ type GangNode struct {
 
 func (x *GangNode) Reset() {
 	*x = GangNode{}
-	mi := &file_volley_v1_worker_proto_msgTypes[28]
+	mi := &file_volley_v1_worker_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3280,7 +3343,7 @@ func (x *GangNode) String() string {
 func (*GangNode) ProtoMessage() {}
 
 func (x *GangNode) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[28]
+	mi := &file_volley_v1_worker_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3293,7 +3356,7 @@ func (x *GangNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangNode.ProtoReflect.Descriptor instead.
 func (*GangNode) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GangNode) GetWorker() string {
@@ -3334,7 +3397,7 @@ type GetBlockRequest struct {
 
 func (x *GetBlockRequest) Reset() {
 	*x = GetBlockRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[29]
+	mi := &file_volley_v1_worker_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3346,7 +3409,7 @@ func (x *GetBlockRequest) String() string {
 func (*GetBlockRequest) ProtoMessage() {}
 
 func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[29]
+	mi := &file_volley_v1_worker_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3359,7 +3422,7 @@ func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockRequest.ProtoReflect.Descriptor instead.
 func (*GetBlockRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GetBlockRequest) GetSha256() []byte {
@@ -3379,7 +3442,7 @@ type GetBlockResponse struct {
 
 func (x *GetBlockResponse) Reset() {
 	*x = GetBlockResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[30]
+	mi := &file_volley_v1_worker_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3391,7 +3454,7 @@ func (x *GetBlockResponse) String() string {
 func (*GetBlockResponse) ProtoMessage() {}
 
 func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[30]
+	mi := &file_volley_v1_worker_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3404,7 +3467,7 @@ func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockResponse.ProtoReflect.Descriptor instead.
 func (*GetBlockResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetBlockResponse) GetData() []byte {
@@ -3428,7 +3491,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[31]
+	mi := &file_volley_v1_worker_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3440,7 +3503,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[31]
+	mi := &file_volley_v1_worker_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3453,7 +3516,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ExecRequest) GetStart() *ExecStart {
@@ -3502,7 +3565,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_volley_v1_worker_proto_msgTypes[32]
+	mi := &file_volley_v1_worker_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3514,7 +3577,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[32]
+	mi := &file_volley_v1_worker_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3527,7 +3590,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ExecStart) GetJob() uint64 {
@@ -3596,7 +3659,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[33]
+	mi := &file_volley_v1_worker_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3608,7 +3671,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[33]
+	mi := &file_volley_v1_worker_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3621,7 +3684,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ExecResponse) GetStdout() []byte {
@@ -3671,7 +3734,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_volley_v1_worker_proto_msgTypes[34]
+	mi := &file_volley_v1_worker_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3683,7 +3746,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[34]
+	mi := &file_volley_v1_worker_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3696,7 +3759,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ExecEnd) GetExitCode() uint32 {
@@ -3729,7 +3792,7 @@ type GossipSettings struct {
 
 func (x *GossipSettings) Reset() {
 	*x = GossipSettings{}
-	mi := &file_volley_v1_worker_proto_msgTypes[35]
+	mi := &file_volley_v1_worker_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3741,7 +3804,7 @@ func (x *GossipSettings) String() string {
 func (*GossipSettings) ProtoMessage() {}
 
 func (x *GossipSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[35]
+	mi := &file_volley_v1_worker_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3754,7 +3817,7 @@ func (x *GossipSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipSettings.ProtoReflect.Descriptor instead.
 func (*GossipSettings) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GossipSettings) GetRevision() uint64 {
@@ -3802,7 +3865,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_volley_v1_worker_proto_msgTypes[36]
+	mi := &file_volley_v1_worker_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3814,7 +3877,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[36]
+	mi := &file_volley_v1_worker_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3827,7 +3890,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Welcome) GetClusterId() string {
@@ -3889,7 +3952,7 @@ type WorkerJob struct {
 
 func (x *WorkerJob) Reset() {
 	*x = WorkerJob{}
-	mi := &file_volley_v1_worker_proto_msgTypes[37]
+	mi := &file_volley_v1_worker_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3901,7 +3964,7 @@ func (x *WorkerJob) String() string {
 func (*WorkerJob) ProtoMessage() {}
 
 func (x *WorkerJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[37]
+	mi := &file_volley_v1_worker_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3914,7 +3977,7 @@ func (x *WorkerJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerJob.ProtoReflect.Descriptor instead.
 func (*WorkerJob) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WorkerJob) GetJob() uint64 {
@@ -4015,7 +4078,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_volley_v1_worker_proto_msgTypes[38]
+	mi := &file_volley_v1_worker_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4027,7 +4090,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[38]
+	mi := &file_volley_v1_worker_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4040,7 +4103,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Grant) GetLeaseId() uint64 {
@@ -4162,7 +4225,7 @@ type Gang struct {
 
 func (x *Gang) Reset() {
 	*x = Gang{}
-	mi := &file_volley_v1_worker_proto_msgTypes[39]
+	mi := &file_volley_v1_worker_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4174,7 +4237,7 @@ func (x *Gang) String() string {
 func (*Gang) ProtoMessage() {}
 
 func (x *Gang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[39]
+	mi := &file_volley_v1_worker_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4187,7 +4250,7 @@ func (x *Gang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gang.ProtoReflect.Descriptor instead.
 func (*Gang) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Gang) GetNodes() uint32 {
@@ -4223,7 +4286,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_volley_v1_worker_proto_msgTypes[40]
+	mi := &file_volley_v1_worker_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4235,7 +4298,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[40]
+	mi := &file_volley_v1_worker_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4248,7 +4311,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Revoke) GetLeaseId() uint64 {
@@ -4350,7 +4413,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[41]
+	mi := &file_volley_v1_worker_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4362,7 +4425,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[41]
+	mi := &file_volley_v1_worker_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4375,7 +4438,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *LogRequest) GetRequestId() uint64 {
@@ -4542,7 +4605,7 @@ type TaskOutput struct {
 
 func (x *TaskOutput) Reset() {
 	*x = TaskOutput{}
-	mi := &file_volley_v1_worker_proto_msgTypes[42]
+	mi := &file_volley_v1_worker_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4554,7 +4617,7 @@ func (x *TaskOutput) String() string {
 func (*TaskOutput) ProtoMessage() {}
 
 func (x *TaskOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[42]
+	mi := &file_volley_v1_worker_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4567,7 +4630,7 @@ func (x *TaskOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskOutput.ProtoReflect.Descriptor instead.
 func (*TaskOutput) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *TaskOutput) GetStream() LogStream {
@@ -4620,7 +4683,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_volley_v1_worker_proto_msgTypes[43]
+	mi := &file_volley_v1_worker_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4632,7 +4695,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[43]
+	mi := &file_volley_v1_worker_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4645,7 +4708,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *LogChunk) GetRequestId() uint64 {
@@ -4931,7 +4994,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x04done\x18\x02 \x03(\x04B\x04\x80\xd3\x18\aR\x04done\x12\x1c\n" +
 	"\x06failed\x18\x03 \x03(\x04B\x04\x80\xd3\x18\aR\x06failed\x12\x18\n" +
 	"\x04rows\x18\x04 \x01(\fB\x04\x80\xd3\x18\aR\x04rows\x12\x1a\n" +
-	"\x05tasks\x18\x05 \x01(\x04B\x04\x80\xd3\x18\aR\x05tasks\"\x96\t\n" +
+	"\x05tasks\x18\x05 \x01(\x04B\x04\x80\xd3\x18\aR\x05tasks\"\xe7\t\n" +
 	"\x0fConnectResponse\x12,\n" +
 	"\awelcome\x18\x01 \x01(\v2\x12.volley.v1.WelcomeR\awelcome\x12(\n" +
 	"\x04jobs\x18\x02 \x03(\v2\x14.volley.v1.WorkerJobR\x04jobs\x12(\n" +
@@ -4964,9 +5027,13 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x0fwanted_accounts\x18\xfe5 \x01(\v2\x19.volley.v1.WantedAccountsR\x0ewantedAccounts\x12*\n" +
 	"\x06pauses\x18\xfe\x03 \x01(\v2\x11.volley.v1.PausesR\x06pauses\x12-\n" +
 	"\x06limits\x18\xbc\x05 \x01(\v2\x14.volley.v1.LimitListR\x06limits\x129\n" +
-	"\fjob_timeouts\x18\x92\t \x03(\v2\x15.volley.v1.JobTimeoutR\vjobTimeoutsB\n" +
+	"\fjob_timeouts\x18\x92\t \x03(\v2\x15.volley.v1.JobTimeoutR\vjobTimeouts\x12O\n" +
+	"\x13renewed_credentials\x18\xba\t \x03(\v2\x1d.volley.v1.RenewedCredentialsR\x12renewedCredentialsB\n" +
 	"\n" +
-	"\b_drained\"=\n" +
+	"\b_drained\"A\n" +
+	"\x12RenewedCredentials\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x19\n" +
+	"\x05value\x18\x02 \x01(\tB\x03\x80\x01\x01R\x05value\"=\n" +
 	"\n" +
 	"JobTimeout\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x1d\n" +
@@ -5150,7 +5217,7 @@ func file_volley_v1_worker_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_worker_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_volley_v1_worker_proto_goTypes = []any{
 	(DeviceHealth)(0),          // 0: volley.v1.DeviceHealth
 	(Outcome)(0),               // 1: volley.v1.Outcome
@@ -5176,80 +5243,81 @@ var file_volley_v1_worker_proto_goTypes = []any{
 	(*LeaseReport)(nil),        // 21: volley.v1.LeaseReport
 	(*RecordReport)(nil),       // 22: volley.v1.RecordReport
 	(*ConnectResponse)(nil),    // 23: volley.v1.ConnectResponse
-	(*JobTimeout)(nil),         // 24: volley.v1.JobTimeout
-	(*LimitList)(nil),          // 25: volley.v1.LimitList
-	(*Preemption)(nil),         // 26: volley.v1.Preemption
-	(*Revocations)(nil),        // 27: volley.v1.Revocations
-	(*RevokedName)(nil),        // 28: volley.v1.RevokedName
-	(*GangStart)(nil),          // 29: volley.v1.GangStart
-	(*GangNode)(nil),           // 30: volley.v1.GangNode
-	(*GetBlockRequest)(nil),    // 31: volley.v1.GetBlockRequest
-	(*GetBlockResponse)(nil),   // 32: volley.v1.GetBlockResponse
-	(*ExecRequest)(nil),        // 33: volley.v1.ExecRequest
-	(*ExecStart)(nil),          // 34: volley.v1.ExecStart
-	(*ExecResponse)(nil),       // 35: volley.v1.ExecResponse
-	(*ExecEnd)(nil),            // 36: volley.v1.ExecEnd
-	(*GossipSettings)(nil),     // 37: volley.v1.GossipSettings
-	(*Welcome)(nil),            // 38: volley.v1.Welcome
-	(*WorkerJob)(nil),          // 39: volley.v1.WorkerJob
-	(*Grant)(nil),              // 40: volley.v1.Grant
-	(*Gang)(nil),               // 41: volley.v1.Gang
-	(*Revoke)(nil),             // 42: volley.v1.Revoke
-	(*LogRequest)(nil),         // 43: volley.v1.LogRequest
-	(*TaskOutput)(nil),         // 44: volley.v1.TaskOutput
-	(*LogChunk)(nil),           // 45: volley.v1.LogChunk
-	(*PermitRequest)(nil),      // 46: volley.v1.PermitRequest
-	(*DiskShortage)(nil),       // 47: volley.v1.DiskShortage
-	(*NodeImages)(nil),         // 48: volley.v1.NodeImages
-	(*HistoryUpdate)(nil),      // 49: volley.v1.HistoryUpdate
-	(*TaskWaits)(nil),          // 50: volley.v1.TaskWaits
-	(*NodeAccounts)(nil),       // 51: volley.v1.NodeAccounts
-	(*TaskSilences)(nil),       // 52: volley.v1.TaskSilences
-	(*Resources)(nil),          // 53: volley.v1.Resources
-	(*Label)(nil),              // 54: volley.v1.Label
-	(*InterruptedAttempt)(nil), // 55: volley.v1.InterruptedAttempt
-	(*ImageSupport)(nil),       // 56: volley.v1.ImageSupport
-	(*NodeLogin)(nil),          // 57: volley.v1.NodeLogin
-	(*BillReport)(nil),         // 58: volley.v1.BillReport
-	(*Finding)(nil),            // 59: volley.v1.Finding
-	(*PostponedTasks)(nil),     // 60: volley.v1.PostponedTasks
-	(*Reads)(nil),              // 61: volley.v1.Reads
-	(*StageTimes)(nil),         // 62: volley.v1.StageTimes
-	(*PermitResponse)(nil),     // 63: volley.v1.PermitResponse
-	(*ImageSource)(nil),        // 64: volley.v1.ImageSource
-	(*ImagePull)(nil),          // 65: volley.v1.ImagePull
-	(*WantedAccounts)(nil),     // 66: volley.v1.WantedAccounts
-	(*Pauses)(nil),             // 67: volley.v1.Pauses
-	(*Limit)(nil),              // 68: volley.v1.Limit
-	(*EnvVar)(nil),             // 69: volley.v1.EnvVar
-	(*JobSpec)(nil),            // 70: volley.v1.JobSpec
-	(*AddedRecord)(nil),        // 71: volley.v1.AddedRecord
-	(LogStream)(0),             // 72: volley.v1.LogStream
-	(*LogQuery)(nil),           // 73: volley.v1.LogQuery
-	(*RereadRequest)(nil),      // 74: volley.v1.RereadRequest
-	(*LeftFilesQuery)(nil),     // 75: volley.v1.LeftFilesQuery
-	(*StacksQuery)(nil),        // 76: volley.v1.StacksQuery
-	(RefusalReason)(0),         // 77: volley.v1.RefusalReason
+	(*RenewedCredentials)(nil), // 24: volley.v1.RenewedCredentials
+	(*JobTimeout)(nil),         // 25: volley.v1.JobTimeout
+	(*LimitList)(nil),          // 26: volley.v1.LimitList
+	(*Preemption)(nil),         // 27: volley.v1.Preemption
+	(*Revocations)(nil),        // 28: volley.v1.Revocations
+	(*RevokedName)(nil),        // 29: volley.v1.RevokedName
+	(*GangStart)(nil),          // 30: volley.v1.GangStart
+	(*GangNode)(nil),           // 31: volley.v1.GangNode
+	(*GetBlockRequest)(nil),    // 32: volley.v1.GetBlockRequest
+	(*GetBlockResponse)(nil),   // 33: volley.v1.GetBlockResponse
+	(*ExecRequest)(nil),        // 34: volley.v1.ExecRequest
+	(*ExecStart)(nil),          // 35: volley.v1.ExecStart
+	(*ExecResponse)(nil),       // 36: volley.v1.ExecResponse
+	(*ExecEnd)(nil),            // 37: volley.v1.ExecEnd
+	(*GossipSettings)(nil),     // 38: volley.v1.GossipSettings
+	(*Welcome)(nil),            // 39: volley.v1.Welcome
+	(*WorkerJob)(nil),          // 40: volley.v1.WorkerJob
+	(*Grant)(nil),              // 41: volley.v1.Grant
+	(*Gang)(nil),               // 42: volley.v1.Gang
+	(*Revoke)(nil),             // 43: volley.v1.Revoke
+	(*LogRequest)(nil),         // 44: volley.v1.LogRequest
+	(*TaskOutput)(nil),         // 45: volley.v1.TaskOutput
+	(*LogChunk)(nil),           // 46: volley.v1.LogChunk
+	(*PermitRequest)(nil),      // 47: volley.v1.PermitRequest
+	(*DiskShortage)(nil),       // 48: volley.v1.DiskShortage
+	(*NodeImages)(nil),         // 49: volley.v1.NodeImages
+	(*HistoryUpdate)(nil),      // 50: volley.v1.HistoryUpdate
+	(*TaskWaits)(nil),          // 51: volley.v1.TaskWaits
+	(*NodeAccounts)(nil),       // 52: volley.v1.NodeAccounts
+	(*TaskSilences)(nil),       // 53: volley.v1.TaskSilences
+	(*Resources)(nil),          // 54: volley.v1.Resources
+	(*Label)(nil),              // 55: volley.v1.Label
+	(*InterruptedAttempt)(nil), // 56: volley.v1.InterruptedAttempt
+	(*ImageSupport)(nil),       // 57: volley.v1.ImageSupport
+	(*NodeLogin)(nil),          // 58: volley.v1.NodeLogin
+	(*BillReport)(nil),         // 59: volley.v1.BillReport
+	(*Finding)(nil),            // 60: volley.v1.Finding
+	(*PostponedTasks)(nil),     // 61: volley.v1.PostponedTasks
+	(*Reads)(nil),              // 62: volley.v1.Reads
+	(*StageTimes)(nil),         // 63: volley.v1.StageTimes
+	(*PermitResponse)(nil),     // 64: volley.v1.PermitResponse
+	(*ImageSource)(nil),        // 65: volley.v1.ImageSource
+	(*ImagePull)(nil),          // 66: volley.v1.ImagePull
+	(*WantedAccounts)(nil),     // 67: volley.v1.WantedAccounts
+	(*Pauses)(nil),             // 68: volley.v1.Pauses
+	(*Limit)(nil),              // 69: volley.v1.Limit
+	(*EnvVar)(nil),             // 70: volley.v1.EnvVar
+	(*JobSpec)(nil),            // 71: volley.v1.JobSpec
+	(*AddedRecord)(nil),        // 72: volley.v1.AddedRecord
+	(LogStream)(0),             // 73: volley.v1.LogStream
+	(*LogQuery)(nil),           // 74: volley.v1.LogQuery
+	(*RereadRequest)(nil),      // 75: volley.v1.RereadRequest
+	(*LeftFilesQuery)(nil),     // 76: volley.v1.LeftFilesQuery
+	(*StacksQuery)(nil),        // 77: volley.v1.StacksQuery
+	(RefusalReason)(0),         // 78: volley.v1.RefusalReason
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
 	17, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
 	19, // 1: volley.v1.ConnectRequest.report:type_name -> volley.v1.Report
-	45, // 2: volley.v1.ConnectRequest.logs:type_name -> volley.v1.LogChunk
+	46, // 2: volley.v1.ConnectRequest.logs:type_name -> volley.v1.LogChunk
 	12, // 3: volley.v1.ConnectRequest.samples:type_name -> volley.v1.DeviceSamples
 	11, // 4: volley.v1.ConnectRequest.device_events:type_name -> volley.v1.DeviceEvent
 	16, // 5: volley.v1.ConnectRequest.gang_ready:type_name -> volley.v1.GangReady
 	14, // 6: volley.v1.ConnectRequest.task_samples:type_name -> volley.v1.TaskSamples
-	46, // 7: volley.v1.ConnectRequest.permits:type_name -> volley.v1.PermitRequest
+	47, // 7: volley.v1.ConnectRequest.permits:type_name -> volley.v1.PermitRequest
 	7,  // 8: volley.v1.ConnectRequest.lease_uses:type_name -> volley.v1.LeaseUse
 	6,  // 9: volley.v1.ConnectRequest.machine:type_name -> volley.v1.Machine
-	47, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
+	48, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
 	3,  // 11: volley.v1.ConnectRequest.disk_room:type_name -> volley.v1.DiskRoom
 	5,  // 12: volley.v1.ConnectRequest.left_jobs:type_name -> volley.v1.JobList
-	48, // 13: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
-	49, // 14: volley.v1.ConnectRequest.live_histories:type_name -> volley.v1.HistoryUpdate
-	50, // 15: volley.v1.ConnectRequest.waits:type_name -> volley.v1.TaskWaits
-	51, // 16: volley.v1.ConnectRequest.unix_accounts:type_name -> volley.v1.NodeAccounts
-	52, // 17: volley.v1.ConnectRequest.silences:type_name -> volley.v1.TaskSilences
+	49, // 13: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
+	50, // 14: volley.v1.ConnectRequest.live_histories:type_name -> volley.v1.HistoryUpdate
+	51, // 15: volley.v1.ConnectRequest.waits:type_name -> volley.v1.TaskWaits
+	52, // 16: volley.v1.ConnectRequest.unix_accounts:type_name -> volley.v1.NodeAccounts
+	53, // 17: volley.v1.ConnectRequest.silences:type_name -> volley.v1.TaskSilences
 	8,  // 18: volley.v1.ConnectRequest.cpu_loans:type_name -> volley.v1.CpuLoan
 	10, // 19: volley.v1.ConnectRequest.foreign_uses:type_name -> volley.v1.ForeignUse
 	4,  // 20: volley.v1.DiskRoom.fillers:type_name -> volley.v1.DiskFiller
@@ -5257,73 +5325,74 @@ var file_volley_v1_worker_proto_depIdxs = []int32{
 	0,  // 22: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
 	13, // 23: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
 	15, // 24: volley.v1.TaskSamples.interim_result:type_name -> volley.v1.InterimResult
-	29, // 25: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
-	53, // 26: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
-	54, // 27: volley.v1.Hello.labels:type_name -> volley.v1.Label
+	30, // 25: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
+	54, // 26: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
+	55, // 27: volley.v1.Hello.labels:type_name -> volley.v1.Label
 	18, // 28: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
-	55, // 29: volley.v1.Hello.interrupted:type_name -> volley.v1.InterruptedAttempt
+	56, // 29: volley.v1.Hello.interrupted:type_name -> volley.v1.InterruptedAttempt
 	9,  // 30: volley.v1.Hello.devices:type_name -> volley.v1.Device
 	10, // 31: volley.v1.Hello.foreign_uses:type_name -> volley.v1.ForeignUse
 	6,  // 32: volley.v1.Hello.machine:type_name -> volley.v1.Machine
-	56, // 33: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
-	57, // 34: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
+	57, // 33: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
+	58, // 34: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
 	21, // 35: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
-	58, // 36: volley.v1.Report.bills:type_name -> volley.v1.BillReport
-	59, // 37: volley.v1.ReasonFindings.findings:type_name -> volley.v1.Finding
-	55, // 38: volley.v1.LeaseReport.interrupted:type_name -> volley.v1.InterruptedAttempt
+	59, // 36: volley.v1.Report.bills:type_name -> volley.v1.BillReport
+	60, // 37: volley.v1.ReasonFindings.findings:type_name -> volley.v1.Finding
+	56, // 38: volley.v1.LeaseReport.interrupted:type_name -> volley.v1.InterruptedAttempt
 	22, // 39: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
-	49, // 40: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
-	60, // 41: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
-	61, // 42: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
-	62, // 43: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
+	50, // 40: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
+	61, // 41: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
+	62, // 42: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
+	63, // 43: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
 	20, // 44: volley.v1.LeaseReport.reason_findings:type_name -> volley.v1.ReasonFindings
-	38, // 45: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
-	39, // 46: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
-	40, // 47: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
-	42, // 48: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
-	43, // 49: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
-	37, // 50: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
-	29, // 51: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
-	27, // 52: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
-	63, // 53: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
-	26, // 54: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
+	39, // 45: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
+	40, // 46: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
+	41, // 47: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
+	43, // 48: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
+	44, // 49: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
+	38, // 50: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
+	30, // 51: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
+	28, // 52: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
+	64, // 53: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
+	27, // 54: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
 	5,  // 55: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
-	64, // 56: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
-	65, // 57: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
-	66, // 58: volley.v1.ConnectResponse.wanted_accounts:type_name -> volley.v1.WantedAccounts
-	67, // 59: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
-	25, // 60: volley.v1.ConnectResponse.limits:type_name -> volley.v1.LimitList
-	24, // 61: volley.v1.ConnectResponse.job_timeouts:type_name -> volley.v1.JobTimeout
-	68, // 62: volley.v1.LimitList.limits:type_name -> volley.v1.Limit
-	28, // 63: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
-	30, // 64: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
-	34, // 65: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
-	69, // 66: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
-	36, // 67: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
-	70, // 68: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
-	69, // 69: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
-	41, // 70: volley.v1.Grant.gang:type_name -> volley.v1.Gang
-	22, // 71: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
-	71, // 72: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
-	72, // 73: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
-	72, // 74: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	73, // 75: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
-	74, // 76: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
-	75, // 77: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
-	76, // 78: volley.v1.LogRequest.stacks:type_name -> volley.v1.StacksQuery
-	72, // 79: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	77, // 80: volley.v1.LogChunk.error_reason:type_name -> volley.v1.RefusalReason
-	2,  // 81: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	33, // 82: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	31, // 83: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	23, // 84: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	35, // 85: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	32, // 86: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	84, // [84:87] is the sub-list for method output_type
-	81, // [81:84] is the sub-list for method input_type
-	81, // [81:81] is the sub-list for extension type_name
-	81, // [81:81] is the sub-list for extension extendee
-	0,  // [0:81] is the sub-list for field type_name
+	65, // 56: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
+	66, // 57: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
+	67, // 58: volley.v1.ConnectResponse.wanted_accounts:type_name -> volley.v1.WantedAccounts
+	68, // 59: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
+	26, // 60: volley.v1.ConnectResponse.limits:type_name -> volley.v1.LimitList
+	25, // 61: volley.v1.ConnectResponse.job_timeouts:type_name -> volley.v1.JobTimeout
+	24, // 62: volley.v1.ConnectResponse.renewed_credentials:type_name -> volley.v1.RenewedCredentials
+	69, // 63: volley.v1.LimitList.limits:type_name -> volley.v1.Limit
+	29, // 64: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
+	31, // 65: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
+	35, // 66: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
+	70, // 67: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
+	37, // 68: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
+	71, // 69: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
+	70, // 70: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
+	42, // 71: volley.v1.Grant.gang:type_name -> volley.v1.Gang
+	22, // 72: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
+	72, // 73: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
+	73, // 74: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
+	73, // 75: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
+	74, // 76: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
+	75, // 77: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
+	76, // 78: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	77, // 79: volley.v1.LogRequest.stacks:type_name -> volley.v1.StacksQuery
+	73, // 80: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	78, // 81: volley.v1.LogChunk.error_reason:type_name -> volley.v1.RefusalReason
+	2,  // 82: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	34, // 83: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	32, // 84: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	23, // 85: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	36, // 86: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	33, // 87: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	85, // [85:88] is the sub-list for method output_type
+	82, // [82:85] is the sub-list for method input_type
+	82, // [82:82] is the sub-list for extension type_name
+	82, // [82:82] is the sub-list for extension extendee
+	0,  // [0:82] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -5354,14 +5423,14 @@ func file_volley_v1_worker_proto_init() {
 	file_volley_v1_worker_proto_msgTypes[13].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[15].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[21].OneofWrappers = []any{}
-	file_volley_v1_worker_proto_msgTypes[37].OneofWrappers = []any{}
+	file_volley_v1_worker_proto_msgTypes[38].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_worker_proto_rawDesc), len(file_volley_v1_worker_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   44,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -54,11 +54,15 @@ func rewriteFile(t *testing.T, variable, content string) {
 
 func asSubmitter(t *testing.T) context.Context {
 	t.Helper()
-	secret, _, err := ExportCredentials(t.Context())
+	first, err := ExportCredentials(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return WithClient(t.Context(), NewClient(func(context.Context) (string, error) { return secret, nil }))
+	renewed := func(ctx context.Context) (string, bool) {
+		newest, _ := ExportCredentials(ctx)
+		return newest.Secret, false
+	}
+	return WithClient(t.Context(), NewClient(func(context.Context) (string, error) { return first.Secret, nil }, renewed))
 }
 
 // forEachUse runs test for each way in which Volley uses S3. The first call of use makes the client.
@@ -160,7 +164,7 @@ func TestDeniedJobNeverGetsTheWorkersKey(t *testing.T) {
 	asSubmitter(t)
 	c := NewClient(func(context.Context) (string, error) {
 		return fmt.Sprintf(`{"accessKeyId": "theirs", "secretAccessKey": "x", "endpoint": %q}`, f.url), nil
-	})
+	}, nil)
 	wantError(t, Download(WithClient(t.Context(), c), digits, io.Discard), "the submitter's access key theirs")
 	if got := f.seen(); !slices.Equal(got, []string{"theirs us-east-1", "unsigned"}) {
 		t.Errorf("the requests were %q", got)

@@ -4,7 +4,6 @@ package remote
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -12,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -22,17 +20,11 @@ import (
 	"github.com/volley-batch/volley/internal/data/objstore/s3store"
 )
 
-// maxExportedCABytes keeps a copy of all public CAs out of a job's secret.
-const maxExportedCABytes = 32 << 10
-
-// CredentialsSecret is the name of the secret of a job that holds the result of ExportCredentials. It is
-// for workers and coordinators, and no task gets it.
-const CredentialsSecret = "VOLLEY_S3_CREDENTIALS" //nolint:gosec // a name
-
 // Client reaches one server with one set of credentials.
 type Client struct {
 	server   *s3store.Client
 	outage   outage
+	renewals *renewals // nil: it finds its credentials itself, or gets no new ones
 	direct   directGetters
 	readable sync.Map // bucket to the key of an object that the SDK has got from it
 }
@@ -67,59 +59,27 @@ func (c *Client) failsAlone(ctx context.Context, err error, bucket, key string) 
 	return cause
 }
 
-// NewClient returns a client that uses neither the credentials nor the endpoint of this process. When it
-// first needs them it calls secret, for a result of ExportCredentials.
-// Only credentials that this process has exported itself, as in `volley run`, are renewed from its environment.
-func NewClient(secret func(context.Context) (string, error)) *Client {
-	return &Client{server: s3store.NewClient(func(ctx context.Context, refused *s3store.Session) (*s3store.Session, error) {
+// NewClient returns a client that uses neither the credentials nor the endpoint of this process. When it first needs
+// them it calls secret, for a Credentials.Secret. When they are refused it asks renewed, which may be nil.
+func NewClient(secret func(context.Context) (string, error), renewed FindRenewed) *Client {
+	c := &Client{server: s3store.NewClient(func(ctx context.Context, refused *s3store.Session) (*s3store.Session, error) {
+		if refused != nil {
+			return refused, nil // see renewals
+		}
 		text, err := secret(ctx)
 		if err != nil {
 			return nil, err
 		}
-		var given s3store.Settings
-		if json.Unmarshal([]byte(text), &given) != nil {
-			return nil, errors.New("the submitter's credentials for S3 are malformed") // the cause would quote them
-		}
-		if _, ours := exportedHere.Load(given); ours && refused != nil {
-			if own, err := connectAsProcess(ctx, refused); err == nil && own.Settings.Endpoint == given.Endpoint {
-				return own, nil
-			}
-		}
-		return s3store.NewSession(ctx, s3store.Config{}, &given)
+		return connectWithSecret(ctx, text)
 	})}
+	if renewed != nil {
+		c.renewals = &renewals{find: renewed, server: c.server}
+	}
+	return c
 }
 
 func connectAsProcess(ctx context.Context, _ *s3store.Session) (*s3store.Session, error) {
 	return s3store.NewSession(ctx, s3store.Config{}, nil)
-}
-
-// exportedHere is the set of the Settings that this process has exported with a secret key, which nobody can guess.
-var exportedHere sync.Map
-
-// ExportCredentials returns the credentials and S3 settings of this process, for NewClient in
-// another. The result is a secret. expires is zero for credentials that do not.
-func ExportCredentials(ctx context.Context) (secret string, expires time.Time, err error) {
-	s, err := OwnClient().server.Session(ctx)
-	if err != nil {
-		return "", time.Time{}, err
-	}
-	out := s.Settings
-	if len(out.CABundle) > maxExportedCABytes {
-		out.CABundle = ""
-	}
-	if s.Signed() {
-		c, err := s.API.Options().Credentials.Retrieve(ctx)
-		if err != nil {
-			return "", time.Time{}, fmt.Errorf("get credentials for S3: %w", err)
-		}
-		out.AccessKeyID, out.SecretAccessKey, out.SessionToken = c.AccessKeyID, c.SecretAccessKey, c.SessionToken
-		exportedHere.Store(out, true)
-		if c.CanExpire {
-			expires = c.Expires
-		}
-	}
-	data, err := json.Marshal(out) //nolint:gosec // the caller stores it as a secret
-	return string(data), expires, err
 }
 
 type clientKey struct{}
@@ -147,8 +107,13 @@ func OwnClient() *Client {
 	return c.(*Client)
 }
 
-// send makes a request, and waits for a server that is away if ctx says so. Its error is that of the SDK.
-func (c *Client) send(ctx context.Context, bucket string, request s3store.Request, options ...func(*s3.Options)) (err error) {
+// send makes a request, and repeats it with renewed credentials. Its error is that of the SDK.
+func (c *Client) send(ctx context.Context, bucket string, request s3store.Request) error {
+	return c.renewals.repeatWhileRefused(ctx, func() error { return c.sendWithSession(ctx, bucket, request) })
+}
+
+// sendWithSession makes a request, and waits for a server that is away if ctx says so.
+func (c *Client) sendWithSession(ctx context.Context, bucket string, request s3store.Request, options ...func(*s3.Options)) (err error) {
 	for again := true; again; again = ctx.Value(waitKey{}) != nil && c.outage.waitAfter(ctx, err) {
 		err = c.server.Send(ctx, bucket, func(api *s3.Client, inRegion func(*s3.Options)) error {
 			return request(api, func(o *s3.Options) {
@@ -164,14 +129,18 @@ func (c *Client) send(ctx context.Context, bucket string, request s3store.Reques
 // sendRead is send for the data of a map. If the credentials are denied it asks without them, since a public
 // bucket refuses a key that is expired, unknown, or limited to other buckets.
 func (c *Client) sendRead(ctx context.Context, bucket string, request s3store.Request) error {
-	err := c.send(ctx, bucket, request)
+	return c.renewals.repeatWhileRefused(ctx, func() error { return c.sendSignedOrNot(ctx, bucket, request) })
+}
+
+func (c *Client) sendSignedOrNot(ctx context.Context, bucket string, request s3store.Request) error {
+	err := c.sendWithSession(ctx, bucket, request)
 	if !s3store.IsDenied(err) {
 		return err
 	}
 	if s, _ := c.server.Session(ctx); s == nil || !s.Signed() {
 		return err
 	}
-	unsignedErr := c.send(ctx, bucket, request, func(o *s3.Options) { o.Credentials = nil })
+	unsignedErr := c.sendWithSession(ctx, bucket, request, func(o *s3.Options) { o.Credentials = nil })
 	if code := s3store.ErrorCode(unsignedErr); unsignedErr == nil || code == "NoSuchKey" || code == "PreconditionFailed" {
 		return unsignedErr
 	}

@@ -10,6 +10,9 @@
 // process's credentials to another server. A job brings an endpoint only together with credentials of
 // its own: see [ExportCredentials] and [NewClient].
 //
+// Such a client keeps the credentials of the submit until they are refused, and then takes the newest that the job's
+// owner has sent from a [Login]. If they have expired, its requests wait half a minute for those (renewals.go).
+//
 // A map's object is read only if it still has the ETag that it was listed with. So a task never gets other
 // data than its record stands for, and to have a worker read an object one must know its ETag.
 //

@@ -132,7 +132,7 @@ func TestEndpointOfAJob(t *testing.T) {
 		theirs, own := startFake(t, nil), startFake(t, nil)
 		c := NewClient(func(context.Context) (string, error) {
 			return fmt.Sprintf(`{%s "endpoint": %q}`, given, theirs.url), nil
-		})
+		}, nil)
 		wantDigits(WithClient(t.Context(), c), t, theirs, want)
 		if got := own.seen(); got != nil {
 			t.Errorf("the worker's server got %v", got)

@@ -136,12 +136,12 @@ func TestGateway(t *testing.T) {
 
 	t.Run("the submitter's credentials", func(t *testing.T) {
 		o := one("img/a.png")
-		secret, expires, err := ExportCredentials(t.Context())
-		if err != nil || !expires.IsZero() {
-			t.Fatal(expires, err)
+		found, err := ExportCredentials(t.Context())
+		if err != nil || !found.Expires.IsZero() {
+			t.Fatal(found.Expires, err)
 		}
 		own := startFake(t, nil) // the worker's server
-		ctx := WithClient(t.Context(), NewClient(func(context.Context) (string, error) { return secret, nil }))
+		ctx := WithClient(t.Context(), NewClient(func(context.Context) (string, error) { return found.Secret, nil }, nil))
 		if err := Download(ctx, o, io.Discard); err != nil || len(own.seen()) > 0 {
 			t.Errorf("error %v, and the worker's own server got %v", err, own.seen())
 		}

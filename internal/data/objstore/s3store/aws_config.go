@@ -15,7 +15,7 @@ import (
 // LoadAWSConfig reads the environment and the profile for other services than S3, so that a profile works for all alike.
 // If region is empty and none is configured, the result has no region.
 func LoadAWSConfig(ctx context.Context, region string) (aws.Config, error) {
-	loaded, _, err := loadSettings(ctx, Config{Region: region, Stall: time.Minute}, nil)
+	loaded, _, err := loadSettings(ctx, Config{Region: region, Stall: time.Minute}, readSharedFiles(), nil)
 	if cmp.Or(region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), readSharedFiles().parseProfile()["region"]) == "" {
 		loaded.Region = ""
 	}

@@ -55,6 +55,13 @@ func (c *Client) Session(ctx context.Context) (s *Session, err error) {
 	return s, err
 }
 
+// SetSession replaces the current session. Requests that are under way keep theirs.
+func (c *Client) SetSession(s *Session) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.session.Store(s)
+}
+
 // renewSession returns a session with other credentials or settings if there are any by now: the user may have
 // logged in again. Else it returns refused.
 func (c *Client) renewSession(ctx context.Context, refused *Session) *Session {

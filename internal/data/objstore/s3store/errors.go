@@ -76,6 +76,15 @@ func kindOf(err error) error { return cmp.Or(kinds[ErrorCode(err)], statuses[htt
 // IsDenied reports whether an error of the SDK stands for objstore.ErrDenied.
 func IsDenied(err error) bool { return err != nil && errors.Is(kindOf(err), objstore.ErrDenied) }
 
+// IsExpired reports whether an error of the SDK is one with which servers refuse a session token that has ended.
+func IsExpired(err error) bool {
+	switch ErrorCode(err) {
+	case "ExpiredToken", "TokenRefreshRequired", "InvalidToken", "InvalidAccessKeyId":
+		return true
+	}
+	return false
+}
+
 // IsUntrusted reports whether the server's certificate was refused.
 func IsUntrusted(err error) bool {
 	_, ok := errors.AsType[*tls.CertificateVerificationError](err)

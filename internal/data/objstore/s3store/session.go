@@ -6,9 +6,12 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -24,26 +27,32 @@ type Session struct {
 	Settings Settings // with the first key: the SDK renews those that say when they expire
 	// credentials says which are used, for errors.
 	credentials string
+	files       sharedFiles // as they were before the search
 }
 
 // NewSession makes every S3 client of Volley. It goes by given, which another process has found. If that is nil,
 // it goes by c, the environment and the profile.
 func NewSession(ctx context.Context, c Config, given *Settings) (*Session, error) {
-	loaded, settings, err := loadSettings(ctx, c, given)
+	files := readSharedFiles()
+	loaded, settings, err := loadSettings(ctx, c, files, given)
 	if err != nil {
 		return nil, fmt.Errorf("read the AWS configuration: %w", err)
 	}
-	s := &Session{Settings: settings}
+	s := &Session{Settings: settings, files: files}
+	giver := "the submitter"
+	if settings.IsOfWorker {
+		giver = "the worker"
+	}
 	found, err := loaded.Credentials.Retrieve(ctx)
 	switch {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case err == nil && given != nil:
-		s.credentials = "the submitter's access key " + found.AccessKeyID + " was used"
+		s.credentials = giver + "'s access key " + found.AccessKeyID + " was used"
 	case err == nil:
 		s.credentials = "the access key " + found.AccessKeyID + " was used"
 	case given != nil:
-		s.credentials = "the submitter had no credentials"
+		s.credentials = giver + " had no credentials"
 	case strings.Contains(err.Error(), "EC2 IMDS"): // the last place where the SDK looks
 		s.credentials = "no credentials were found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
 	default:
@@ -63,8 +72,28 @@ func NewSession(ctx context.Context, c Config, given *Settings) (*Session, error
 // Signed reports whether credentials were found.
 func (s *Session) Signed() bool { return s.Settings.AccessKeyID != "" }
 
-func loadSettings(ctx context.Context, c Config, given *Settings) (loaded aws.Config, settings Settings, err error) {
-	files := readSharedFiles()
+// HasOlderFiles reports whether ~/.aws/config or ~/.aws/credentials has changed since the session was made.
+func (s *Session) HasOlderFiles() bool { return s.files != readSharedFiles() }
+
+// Login returns a name for where the process has found its credentials, and for which server. It stays when they are
+// renewed, and tells nothing of them.
+func (s *Session) Login() string {
+	prefix := ""
+	source := os.Getenv("AWS_ACCESS_KEY_ID")
+	if s.Settings.SessionToken != "" {
+		prefix = temporaryPrefix
+		source = strconv.FormatBool(source != "") // each session has another key
+	}
+	sum := sha256.Sum256([]byte(s.Settings.Endpoint + "\x00" + currentProfile() + "\x00" + source))
+	return prefix + hex.EncodeToString(sum[:16])
+}
+
+const temporaryPrefix = "temporary-"
+
+// IsTemporaryLogin reports whether a result of Session.Login is that of credentials with a session token.
+func IsTemporaryLogin(login string) bool { return strings.HasPrefix(login, temporaryPrefix) }
+
+func loadSettings(ctx context.Context, c Config, files sharedFiles, given *Settings) (loaded aws.Config, settings Settings, err error) {
 	profile := files.parseProfile()
 	var onlyCAs, moreCAs []byte // in place of the system's, and beside them
 	if path := cmp.Or(os.Getenv("AWS_CA_BUNDLE"), profile["ca_bundle"]); path == "" {

@@ -21,6 +21,9 @@ type Settings struct {
 	SecretAccessKey string `json:"secretAccessKey,omitempty"`
 	SessionToken    string `json:"sessionToken,omitempty"`
 
+	// IsOfWorker says, for errors, that the key is not that of a job's submitter.
+	IsOfWorker bool `json:"isOfWorker,omitempty"`
+
 	Region   string `json:"region,omitempty"`
 	Endpoint string `json:"endpoint,omitempty"` // empty: AWS
 	// AddressingStyle is path or virtual. With any other, the bucket is in the host name only at AWS: few other

@@ -4372,9 +4372,12 @@ type JobUpdate struct {
 	// An operator changes another user's job, whose owner then cannot release it.
 	ByOperator bool `protobuf:"varint,6,opt,name=by_operator,json=byOperator,proto3" json:"by_operator,omitempty"`
 	// JobSpec.not_before has not come. The submit sets it, and the leader clears it.
-	TooEarly      *bool `protobuf:"varint,7,opt,name=too_early,json=tooEarly,proto3,oneof" json:"too_early,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	TooEarly *bool `protobuf:"varint,7,opt,name=too_early,json=tooEarly,proto3,oneof" json:"too_early,omitempty"`
+	// As Secret.sealed. They also count for the job's steps, point jobs and
+	// companions. An entry with them changes nothing else.
+	SealedS3Credentials []byte `protobuf:"bytes,8,opt,name=sealed_s3_credentials,json=sealedS3Credentials,proto3" json:"sealed_s3_credentials,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *JobUpdate) Reset() {
@@ -4454,6 +4457,13 @@ func (x *JobUpdate) GetTooEarly() bool {
 		return *x.TooEarly
 	}
 	return false
+}
+
+func (x *JobUpdate) GetSealedS3Credentials() []byte {
+	if x != nil {
+		return x.SealedS3Credentials
+	}
+	return nil
 }
 
 // Purge forgets terminal jobs.
@@ -8067,7 +8077,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\tR\x03job\">\n" +
 	"\x06JobPin\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\tR\x03job\x12\x1c\n" +
-	"\x06pinned\x18\x02 \x01(\bB\x04\x80\xd3\x18\tR\x06pinned\"\xd2\x02\n" +
+	"\x06pinned\x18\x02 \x01(\bB\x04\x80\xd3\x18\tR\x06pinned\"\x8f\x03\n" +
 	"\tJobUpdate\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\vR\x03job\x12\x1d\n" +
 	"\x04held\x18\x02 \x01(\bB\x04\x80\xd3\x18\vH\x00R\x04held\x88\x01\x01\x12(\n" +
@@ -8077,7 +8087,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\vconcurrency\x18\x05 \x01(\x04B\x04\x80\xd3\x18\vH\x03R\vconcurrency\x88\x01\x01\x12%\n" +
 	"\vby_operator\x18\x06 \x01(\bB\x04\x80\xd3\x18\vR\n" +
 	"byOperator\x12&\n" +
-	"\ttoo_early\x18\a \x01(\bB\x04\x80\xd3\x18\vH\x04R\btooEarly\x88\x01\x01B\a\n" +
+	"\ttoo_early\x18\a \x01(\bB\x04\x80\xd3\x18\vH\x04R\btooEarly\x88\x01\x01\x12;\n" +
+	"\x15sealed_s3_credentials\x18\b \x01(\fB\a\x80\xd3\x18\v\x80\x01\x01R\x13sealedS3CredentialsB\a\n" +
 	"\x05_heldB\r\n" +
 	"\v_timeout_msB\v\n" +
 	"\t_priorityB\x0e\n" +
