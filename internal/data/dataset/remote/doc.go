@@ -16,6 +16,9 @@
 // A map's object is read only if it still has the ETag that it was listed with. So a task never gets other
 // data than its record stands for, and to have a worker read an object one must know its ETag.
 //
+// A listing of more than a few pages is split into ranges of keys, which are listed side by side (listRanges in
+// range_lister.go). A server that shows another order of keys is listed page by page.
+//
 // Once the SDK has got a whole object from a bucket, later ones are requested without its middleware,
 // to save CPU time. Any answer but the expected one is asked for again through
 // the SDK.

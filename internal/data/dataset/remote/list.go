@@ -53,13 +53,24 @@ func List(ctx context.Context, pattern string) ([]Object, error) {
 		return nil, err
 	}
 	for _, o := range objects {
-		if !isSingleETag(o.ETag) {
-			return nil, fmt.Errorf("the server has no ETag for %s, so changes to it could not be noticed; upload it through S3", o.URL)
+		if err := checkETag(o); err != nil {
+			return nil, err
 		}
 	}
 	// Directory buckets, and servers on a file system, list in another order.
 	slices.SortFunc(objects, func(a, b Object) int { return strings.Compare(a.Key, b.Key) })
 	return slices.CompactFunc(objects, func(a, b Object) bool { return a.Key == b.Key }), nil
+}
+
+func checkETag(o Object) error {
+	if !isSingleETag(o.ETag) {
+		return fmt.Errorf("the server has no ETag for %s, so changes to it could not be noticed; upload it through S3", o.URL)
+	}
+	return nil
+}
+
+func isFolderMarker(o Object) bool {
+	return (o.Size == 0 && strings.HasSuffix(o.Key, "_$folder$")) || strings.HasSuffix(o.Key, "/")
 }
 
 // ErrFolder is wrapped by List if a URL names a prefix of keys.
@@ -127,7 +138,7 @@ func findMatches(ctx context.Context, c *Client, bucket, text string) ([]Object,
 		case o.Key == text:
 			objects, withBraces = []Object{o}, nil
 			return false
-		case o.Size == 0 && strings.HasSuffix(o.Key, "_$folder$"), strings.HasSuffix(o.Key, "/"):
+		case isFolderMarker(o):
 		case verbatim:
 			withBraces = append(withBraces, o)
 		case expanded:

@@ -18,45 +18,43 @@ import (
 	"github.com/volley-batch/volley/internal/data/objstore/s3store"
 )
 
-const (
-	// maxListings is how many folders are listed at once.
-	maxListings = 16
-	// maxListedFolders bounds the folders that get a listing of their own: each costs a request, however small it is.
-	maxListedFolders = 256
-	// maxFolderDepth is how many levels with a single folder are passed in search of several.
-	maxFolderDepth = 4
-)
+// maxListings is how many scopes of a pattern are listed at once.
+const maxListings = 16
 
-// errEnough ends the listings of all folders when the caller wants no more objects.
+// errEnough ends all listings when the caller wants no more objects.
 var errEnough = errors.New("enough objects")
 
-// lister lists one bucket. The pages of a listing come one after the other, so it lists folders side by side.
+// lister lists the keys of a bucket that begin with a prefix. With flat it leaves out those in subfolders.
 type lister struct {
 	client *Client
 	bucket string
+	prefix string
+	flat   bool
 }
 
 // listPage is one answer of the server.
 type listPage struct {
 	objects []Object
-	folders []string // whole prefixes, each with its slash; only in a flat listing
-	next    string   // the token of the next page; empty: this is the last
+	next    string // the token of the next page; empty: this is the last
 }
 
 // listPrefix calls yield for the objects whose keys begin with prefix until it returns false: one at a time, in
-// no certain order. With flat it leaves out those in subfolders.
+// no certain order, and some perhaps twice. With flat it leaves out those in subfolders.
 func listPrefix(ctx context.Context, c *Client, bucket, prefix string, flat bool, yield func(Object) bool) error {
-	l := lister{c, bucket}
-	first, err := l.getPage(ctx, prefix, flat, "")
-	if err != nil || !yieldAll(first.objects, yield) || first.next == "" {
-		return err
-	}
-	if !flat && !s3store.IsDirectoryBucket(bucket) {
-		if top, ok := l.findFolders(ctx, prefix); ok {
-			return l.listFolders(ctx, top, first.objects, yield)
+	l := lister{c, bucket, prefix, flat}
+	err := listRanges(ctx, l, func(s Span) error {
+		if !yieldAll(s.Objects, yield) {
+			return errEnough
 		}
+		return nil
+	})
+	switch {
+	case errors.Is(err, errEnough):
+		return nil
+	case errors.Is(err, ErrNoRanges):
+		return l.listPages(ctx, yield)
 	}
-	return l.listPages(ctx, prefix, flat, first.next, yield)
+	return err
 }
 
 func yieldAll(objects []Object, yield func(Object) bool) bool {
@@ -66,38 +64,6 @@ func yieldAll(objects []Object, yield func(Object) bool) bool {
 		}
 	}
 	return true
-}
-
-// findFolders splits what is below prefix into several folders and the objects outside them. ok is false if
-// there are too few or too many, or if the server does not tell: a plain listing then works or says why not.
-func (l lister) findFolders(ctx context.Context, prefix string) (top listPage, ok bool) {
-	for range maxFolderDepth {
-		page, err := l.getPage(ctx, prefix, true, "")
-		if err != nil || page.next != "" || len(page.folders) == 0 || len(page.folders) > maxListedFolders {
-			break
-		}
-		top.objects, top.folders = append(top.objects, page.objects...), page.folders
-		if len(top.folders) > 1 {
-			return top, true
-		}
-		prefix = top.folders[0]
-	}
-	return listPage{}, false
-}
-
-// listFolders yields the objects of top and those below its folders, except the ones that were yielded already.
-func (l lister) listFolders(ctx context.Context, top listPage, yielded []Object, yield func(Object) bool) error {
-	known := make(map[string]bool, len(yielded))
-	for _, o := range yielded {
-		known[o.Key] = true
-	}
-	yieldNew := func(o Object) bool { return known[o.Key] || yield(o) }
-	if !yieldAll(top.objects, yieldNew) {
-		return nil
-	}
-	return listSideBySide(ctx, top.folders, yieldNew, func(ctx context.Context, folder string, yield func(Object) bool) error {
-		return l.listPages(ctx, folder, false, "", yield)
-	})
 }
 
 // listSideBySide calls list for all parts of a bucket, and yield for one object at a time until it returns false.
@@ -125,10 +91,10 @@ func listSideBySide[Part any](ctx context.Context, parts []Part, yield func(Obje
 	return nil
 }
 
-// listPages yields the objects of the page with the token, and of those after it.
-func (l lister) listPages(ctx context.Context, prefix string, flat bool, token string, yield func(Object) bool) error {
-	for {
-		page, err := l.getPage(ctx, prefix, flat, token)
+// listPages yields the objects of one page after the other.
+func (l lister) listPages(ctx context.Context, yield func(Object) bool) error {
+	for token := ""; ; {
+		page, err := l.getPage(ctx, "", token)
 		if err != nil || !yieldAll(page.objects, yield) || page.next == "" {
 			return err
 		}
@@ -136,18 +102,21 @@ func (l lister) listPages(ctx context.Context, prefix string, flat bool, token s
 	}
 }
 
-// getPage gets one page. The first has no token.
-func (l lister) getPage(ctx context.Context, prefix string, flat bool, token string) (listPage, error) {
+// getPage gets one page. The first has no token, and begins after the key startAfter unless that is empty.
+func (l lister) getPage(ctx context.Context, startAfter, token string) (listPage, error) {
+	prefix := l.prefix
 	asked := prefix
 	if s3store.IsDirectoryBucket(l.bucket) {
 		asked = prefix[:strings.LastIndexByte(prefix, '/')+1] // it lists only whole folders
 	}
 	in := &s3.ListObjectsV2Input{Bucket: &l.bucket, Prefix: &asked, EncodingType: types.EncodingTypeUrl}
-	if flat {
+	if l.flat {
 		in.Delimiter = aws.String("/")
 	}
 	if token != "" {
 		in.ContinuationToken = &token
+	} else if startAfter != "" {
+		in.StartAfter = &startAfter
 	}
 	root := scheme + l.bucket + "/"
 	where := "list " + root + prefix
@@ -179,17 +148,6 @@ func (l lister) getPage(ctx context.Context, prefix string, flat bool, token str
 			Size: aws.ToInt64(o.Size), Modified: aws.ToTime(o.LastModified),
 		})
 	}
-	for _, common := range out.CommonPrefixes {
-		page.folders = append(page.folders, aws.ToString(common.Prefix))
-	}
-	// Servers differ in whether they escape the names of folders, and a wrong guess would lose objects. So a page
-	// has folders only if none of them can be read in two ways.
-	for i, folder := range page.folders {
-		if page.folders[i] = strings.ReplaceAll(folder, "%2F", "/"); !isPlainFolder(page.folders[i], folder, asked) {
-			page.folders = nil
-			break
-		}
-	}
 	if aws.ToBool(out.IsTruncated) {
 		page.next = aws.ToString(out.NextContinuationToken)
 	}
@@ -201,11 +159,4 @@ func (l lister) getPage(ctx context.Context, prefix string, flat bool, token str
 func hasAmbiguousKeys(page *s3.ListObjectsV2Output) bool {
 	return page.EncodingType != types.EncodingTypeUrl &&
 		slices.ContainsFunc(page.Contents, func(o types.Object) bool { return strings.ContainsAny(aws.ToString(o.Key), "%+") })
-}
-
-// isPlainFolder reports whether name, which the server has written as listed, is surely that of a folder below prefix.
-// A server that escapes slashes escapes the last one too.
-func isPlainFolder(name, listed, prefix string) bool {
-	return !strings.ContainsAny(name, "%+") && (name == listed || !strings.Contains(listed, "/")) &&
-		len(name) > len(prefix) && strings.HasPrefix(name, prefix) && strings.HasSuffix(name, "/")
 }

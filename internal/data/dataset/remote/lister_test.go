@@ -3,7 +3,10 @@
 package remote
 
 import (
+	"crypto/sha256"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -14,100 +17,142 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// serveListing lists sorted keys in pages of four. It writes the names of folders through escapeFolder.
-func serveListing(keys []string, escapeFolder func(string) string) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		query := r.URL.Query()
-		prefix := query.Get("prefix")
-		var entries []string
-		for _, key := range keys {
-			rest, ok := strings.CutPrefix(key, prefix)
-			if folder, _, below := strings.Cut(rest, "/"); ok && below && query.Has("delimiter") {
-				entries = append(entries, "<CommonPrefixes><Prefix>"+escapeFolder(prefix+folder+"/")+"</Prefix></CommonPrefixes>")
-			} else if ok {
-				entries = append(entries, "<Contents><Key>"+url.QueryEscape(key)+`</Key><ETag>"tag"</ETag><Size>1</Size></Contents>`)
+// listingServer lists keys in pages of ten, in the order that they have.
+type listingServer struct {
+	keys []string
+	// ignoresStartAfter is true of some gateways.
+	ignoresStartAfter bool
+}
+
+func (s listingServer) serve(w http.ResponseWriter, r *http.Request) {
+	query := r.URL.Query()
+	prefix := query.Get("prefix")
+	var entries []string
+	at, _ := strconv.Atoi(query.Get("continuation-token"))
+	for ; at < len(s.keys) && len(entries) < 10; at++ {
+		key := s.keys[at]
+		rest, ok := strings.CutPrefix(key, prefix)
+		folder, _, isBelow := strings.Cut(rest, "/")
+		switch {
+		case !ok, key <= query.Get("start-after") && !s.ignoresStartAfter:
+		case isBelow && query.Has("delimiter"):
+			entries = slices.Compact(append(entries, "<CommonPrefixes><Prefix>"+url.QueryEscape(prefix+folder+"/")+"</Prefix></CommonPrefixes>"))
+		default:
+			entries = append(entries, "<Contents><Key>"+url.QueryEscape(key)+`</Key><ETag>"tag"</ETag><Size>1</Size></Contents>`)
+		}
+	}
+	more := ""
+	if at < len(s.keys) {
+		more = fmt.Sprintf("<IsTruncated>true</IsTruncated><NextContinuationToken>%d</NextContinuationToken>", at)
+	}
+	_, _ = fmt.Fprint(w, "<ListBucketResult><EncodingType>url</EncodingType>", more, strings.Join(entries, ""), "</ListBucketResult>")
+}
+
+func makeKeys(name func(n int) string) (keys []string) {
+	for n := range 600 {
+		keys = append(keys, "d/"+name(n))
+	}
+	slices.Sort(keys)
+	return keys
+}
+
+func listKeys(t *testing.T, pattern string) (keys []string) {
+	t.Helper()
+	objects, err := List(t.Context(), pattern)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, o := range objects {
+		keys = append(keys, o.Key)
+	}
+	return keys
+}
+
+// TestRangesAreListedSideBySide: whatever the folders, the spans fit together and have each object once.
+func TestRangesAreListedSideBySide(t *testing.T) {
+	for name, keys := range map[string][]string{
+		"numbers":      makeKeys(func(n int) string { return fmt.Sprintf("%06d.jpg", n) }),
+		"many folders": makeKeys(func(n int) string { return fmt.Sprintf("%03d/%d", n/2, n) }),
+		"hashes":       makeKeys(func(n int) string { return fmt.Sprintf("%x", sha256.Sum256([]byte{byte(n), byte(n >> 8)})) }),
+		"odd names":    makeKeys(func(n int) string { return fmt.Sprintf("%c+ %%/ä~%d", 'a'+n%7*40, n) }),
+		"bounds":       makeKeys(func(n int) string { return strconv.Itoa(n) }),
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := startFake(t, listingServer{keys: keys}.serve)
+			stream := OpenStream(t.Context(), "s3://data/d/**")
+			defer stream.Close()
+			spans := map[string]Span{}
+			for {
+				span, err := stream.Next()
+				if errors.Is(err, io.EOF) {
+					break
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				spans[span.After] = span
 			}
-		}
-		from, _ := strconv.Atoi(query.Get("continuation-token"))
-		entries, more := slices.Compact(entries)[from:], ""
-		if len(entries) > 4 {
-			entries, more = entries[:4], fmt.Sprintf("<IsTruncated>true</IsTruncated><NextContinuationToken>%d</NextContinuationToken>", from+4)
-		}
-		_, _ = fmt.Fprint(w, "<ListBucketResult><EncodingType>url</EncodingType>", more, strings.Join(entries, ""), "</ListBucketResult>")
+			var got []string
+			for after := ""; len(spans) > 0; {
+				span, isThere := spans[after]
+				if !isThere {
+					t.Fatalf("no span begins after %q", after)
+				}
+				for _, o := range span.Objects {
+					got = append(got, o.Key)
+				}
+				delete(spans, after)
+				after = span.Through
+			}
+			if diff := cmp.Diff(keys, got); diff != "" {
+				t.Error(diff)
+			}
+			if !slices.ContainsFunc(f.requests, func(r *http.Request) bool { return r.URL.Query().Has("start-after") }) {
+				t.Error("one page was listed after the other")
+			}
+		})
 	}
 }
 
-// TestListFoldersSideBySide: each object is listed once, however the server writes the names of folders.
-func TestListFoldersSideBySide(t *testing.T) {
-	inFolders := func(folders ...string) (keys []string) {
-		for _, folder := range folders {
-			for i := range 6 {
-				keys = append(keys, folder+"/"+strconv.Itoa(i))
+func TestListWithOtherServers(t *testing.T) {
+	keys := makeKeys(func(n int) string { return fmt.Sprintf("%03d/%d", n/2, n) })
+	backwards := slices.Clone(keys)
+	slices.Reverse(backwards)
+	for name, server := range map[string]listingServer{"no start-after": {keys, true}, "another order": {backwards, false}} {
+		t.Run(name, func(t *testing.T) {
+			startFake(t, server.serve)
+			if diff := cmp.Diff(keys, listKeys(t, "s3://data/d/**")); diff != "" {
+				t.Error(diff)
 			}
-		}
-		return keys
+		})
 	}
-	for name, c := range map[string]struct {
-		keys []string
-		last string // a folder that gets a listing of its own; empty: none does
-	}{
-		"folders":         {append(inFolders("d/a", "d/b/deep", "d/c"), "d/loose"), "d/c/"},
-		"below one":       {append(inFolders("d/all/a", "d/all/b"), "d/z", "d/all/z"), "d/all/b/"},
-		"too many":        {inFolders("d/a", "d/b", "d/c", "d/d", "d/e"), ""},
-		"none":            {inFolders("d"), ""},
-		"ambiguous names": {inFolders("d/a+b", "d/a b", "d/c"), ""},
-		"escaped slash":   {inFolders("d/a%2Fb", "d/c"), ""},
-	} {
-		for _, escape := range []func(string) string{
-			url.QueryEscape,
-			func(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "%2F", "/") },
-			func(s string) string { return s },
-		} {
-			t.Run(name, func(t *testing.T) {
-				slices.Sort(c.keys)
-				f := startFake(t, serveListing(c.keys, escape))
-				objects, err := List(t.Context(), "s3://data/d/**")
-				var got []string
-				for _, o := range objects {
-					got = append(got, o.Key)
-				}
-				if diff := cmp.Diff(c.keys, got); err != nil || diff != "" {
-					t.Errorf("%v\n%s", err, diff)
-				}
-				last := ""
-				for _, r := range f.requests {
-					if query := r.URL.Query(); query.Get("prefix") != "d/" && !query.Has("delimiter") {
-						last = max(last, query.Get("prefix"))
-					}
-				}
-				if last != c.last {
-					t.Errorf("the last folder with a listing of its own is %q, want %q", last, c.last)
-				}
-			})
+	t.Run("objects between folders", func(t *testing.T) {
+		loose := makeKeys(func(n int) string { return fmt.Sprintf("%03d.jpg", n) })[200:400]
+		startFake(t, listingServer{keys: slices.Sorted(slices.Values(slices.Concat(keys, loose)))}.serve)
+		if diff := cmp.Diff(loose, listKeys(t, "s3://data/d/*")); diff != "" {
+			t.Error(diff)
 		}
-	}
-
-	keys := inFolders("d/a", "d/b", "d/c")
-	t.Run("one folder is denied", func(t *testing.T) {
+	})
+	t.Run("one range is denied", func(t *testing.T) {
 		startFake(t, func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Query().Get("prefix") == "d/b/" || r.Method == http.MethodHead {
+			if r.URL.Query().Has("start-after") || r.Method == http.MethodHead {
 				http.Error(w, "<Error><Code>AccessDenied</Code></Error>", http.StatusForbidden)
 				return
 			}
-			serveListing(keys, url.QueryEscape)(w, r)
+			listingServer{keys: keys}.serve(w, r)
 		})
 		_, err := List(t.Context(), "s3://data/d/**")
-		wantError(t, err, "list s3://data/d/b/", "AccessDenied")
+		wantError(t, err, "list s3://data/d/", "AccessDenied")
 	})
 	t.Run("the caller has enough", func(t *testing.T) {
-		startFake(t, serveListing(keys, url.QueryEscape))
+		startFake(t, listingServer{keys: keys}.serve)
 		calls := 0
 		err := listPrefix(t.Context(), OwnClient(), "data", "d/", false, func(Object) bool {
 			calls++
-			return calls < 7
+			return calls < 205
 		})
-		if err != nil || calls != 7 {
-			t.Errorf("%d calls, %v; want 7", calls, err)
+		if err != nil || calls != 205 {
+			t.Errorf("%d calls, %v; want 205", calls, err)
 		}
 	})
 }

@@ -35,7 +35,7 @@ func TestLookUpListsOrAsks(t *testing.T) {
 			startFake(t, func(w http.ResponseWriter, r *http.Request) {
 				switch {
 				case r.Method != http.MethodHead && c.mayList:
-					serveListing(keys, func(folder string) string { return folder })(w, r)
+					listingServer{keys: keys}.serve(w, r)
 				case r.Method != http.MethodHead:
 					refuse(w, http.StatusForbidden, "AccessDenied", "")
 				case slices.Contains(keys, strings.TrimPrefix(r.URL.Path, "/data/")):
