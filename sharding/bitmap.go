@@ -19,6 +19,18 @@ type Bitmap struct {
 // NewBitmap returns an empty Bitmap.
 func NewBitmap(size uint64) *Bitmap { return &Bitmap{make([]uint64, (size+63)/64), size} }
 
+// Grow makes room for the numbers below size, if there is none yet. They are no members.
+func (b *Bitmap) Grow(size uint64) {
+	if size <= b.size {
+		return
+	}
+	if b.size%64 != 0 { // Complement sets the bits past the end
+		b.words[len(b.words)-1] &= wordMask(0, b.size%64)
+	}
+	b.words = append(b.words, make([]uint64, int((size+63)/64)-len(b.words))...)
+	b.size = size
+}
+
 // Contains reports whether i is a member.
 func (b *Bitmap) Contains(i uint64) bool { return b.words[i/64]>>(i%64)&1 == 1 }
 

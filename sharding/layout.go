@@ -20,7 +20,7 @@ const MaxRecords = 1<<32 - 1
 const layoutVersion = 1
 
 // Layout says which records each task of a map has. Every record belongs to one task, and no task is
-// empty. The records of all tasks, one task after the other, form a sequence; a position is an index into it.
+// empty, except after Extended. The records of all tasks, one task after the other, form a sequence; a position is an index into it.
 // Its size grows with the number of runs of successive records, and of tasks of different sizes.
 //
 // It is immutable and safe for concurrent use.
@@ -239,4 +239,22 @@ func (b *LayoutBuilder) Tasks() uint64 { return b.layout.Tasks() }
 func (b *LayoutBuilder) Layout() *Layout {
 	b.EndTask()
 	return &b.layout
+}
+
+// Extended returns the layout with further tasks, each of which has one run of records. Such a task may be empty, as
+// long as its records are not known. The result is not for Encode.
+func (l *Layout) Extended(tasks iter.Seq[Run]) *Layout {
+	longer := &Layout{first: slices.Clone(l.first), long: slices.Clone(l.long), records: l.records}
+	longer.cuts.shard = slices.Clone(l.cuts.shard)
+	longer.cuts.rec = slices.Clone(l.cuts.rec)
+	for records := range tasks {
+		if records.Count == 0 {
+			longer.cuts.shard = append(longer.cuts.shard, longer.Tasks()+1)
+			longer.cuts.rec = append(longer.cuts.rec, longer.records)
+			continue
+		}
+		longer.addRecords(records)
+		longer.cuts.add(records.Count, 1)
+	}
+	return longer
 }
