@@ -105,6 +105,7 @@ type Client struct {
 	space        volleyv1.SpaceServiceClient
 	answers      volleyv1.AnswerServiceClient
 	parts        volleyv1.PartServiceClient
+	units        volleyv1.UnitServiceClient
 	histories    volleyv1.HistoryServiceClient
 	events       volleyv1.EventServiceClient
 	aws          volleyv1.AwsServiceClient
@@ -145,6 +146,7 @@ func New(conn grpc.ClientConnInterface) *Client {
 	c.schedules = volleyv1.NewScheduleServiceClient(conn)
 	c.tags = volleyv1.NewTagServiceClient(conn)
 	c.parts = volleyv1.NewPartServiceClient(conn)
+	c.units = volleyv1.NewUnitServiceClient(conn)
 	c.space = volleyv1.NewSpaceServiceClient(conn)
 	c.answers = volleyv1.NewAnswerServiceClient(conn)
 	c.histories = volleyv1.NewHistoryServiceClient(conn)
@@ -635,6 +637,15 @@ func (c *Client) FollowParts(ctx context.Context, job string) iter.Seq2[*volleyv
 // ReleaseParts says that the table's folder has all those rows, so that the coordinator need not keep any.
 func (c *Client) ReleaseParts(ctx context.Context, job string) error {
 	_, err := call(ctx, c, "release the parts of job "+job, c.parts.ReleaseParts, &volleyv1.ReleasePartsRequest{JobId: job})
+	return err
+}
+
+// AddUnits stores the blobs of further units of a job whose source is still being listed, and appends the units.
+func (c *Client) AddUnits(ctx context.Context, req *volleyv1.AddUnitsRequest, blobs []Blob) error {
+	if err := c.uploadBlobs(ctx, blobs); err != nil {
+		return err
+	}
+	_, err := call(ctx, c, "add records to job "+req.GetJobId(), c.units.AddUnits, req)
 	return err
 }
 

@@ -247,6 +247,7 @@ var jobCalls = map[string]jobCall{
 	"ReadJobLogs":   {reads, false, func(id string) proto.Message { return &volleyv1.ReadJobLogsRequest{JobId: id} }},
 	"FollowParts":   {reads, false, func(id string) proto.Message { return &volleyv1.FollowPartsRequest{JobId: id} }},
 	"ReleaseParts":  {changes, false, func(id string) proto.Message { return &volleyv1.ReleasePartsRequest{JobId: id} }},
+	"AddUnits":      {changes, false, func(id string) proto.Message { return &volleyv1.AddUnitsRequest{JobId: id} }},
 	"CancelJob":     {changes, false, func(id string) proto.Message { return &volleyv1.CancelJobRequest{JobId: id} }},
 	"TerminateJob":  {changes, false, func(id string) proto.Message { return &volleyv1.TerminateJobRequest{JobId: id} }},
 	"UpdateJob":     {changes, false, func(id string) proto.Message { return &volleyv1.UpdateJobRequest{JobId: id, Held: new(true)} }},
@@ -431,7 +432,10 @@ func (l *lab) checkChange(c *colleague, m hostile.Method, call jobCall) {
 	before := l.owner.describe(id)
 	text, err := c.call(m, call.request(id))
 	changed := !proto.Equal(before, l.owner.describe(id))
-	hasEffect := m.Name() != "ReleaseParts" // the job has no parts
+	hasEffect := m.Name() != "ReleaseParts" && m.Name() != "AddUnits" // the job has no parts, and no source
+	if m.Name() == "AddUnits" && status.Code(err) == codes.InvalidArgument {
+		err = nil
+	}
 	switch {
 	case changed != (c.mayChange && hasEffect), c.mayChange != (err == nil):
 		l.t.Errorf("%s as %s: changed %t, %v", m.Name(), c, changed, err)

@@ -275,6 +275,7 @@ func (a *Agent) openProcesses() error {
 			ReadBlob:          a.link.readBlob,
 			ReadSmallBlobs:    a.link.readSmallBlobs,
 			PutOutputs:        a.link.putOutput,
+			OpenUnit:          newUnitOpener(a.link),
 			BlobDir:           a.link.blobDir,
 			AskUnneeded:       a.link.askUnneeded,
 			ReleaseIdleJobs:   a.sched.releaseIdleJobs,

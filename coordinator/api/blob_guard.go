@@ -101,10 +101,12 @@ func dropReadableBlobs(ctx context.Context, eng Engine, who request.Caller, dige
 	for len(ids) > 0 && len(digests) > 0 {
 		first := max(len(ids)-jobsPerView, 0)
 		var specs []*volleyv1.JobSpec
+		var gained [][]*volleyv1.Unit
 		if err := eng.View(ctx, func(st *state.State) {
 			for _, id := range ids[first:] {
 				if j := st.Job(id); j != nil && who.AccessTo(st, j) >= request.ReadJob {
 					specs = append(specs, j.Spec)
+					gained = append(gained, state.GainedUnits(j))
 				}
 			}
 		}); err != nil {
@@ -112,6 +114,9 @@ func dropReadableBlobs(ctx context.Context, eng Engine, who request.Caller, dige
 		}
 		for _, spec := range specs {
 			drop(blobsOfJob(spec))
+		}
+		for _, u := range slices.Concat(gained...) {
+			drop(dataset.BlobsOfUnit(u))
 		}
 		ids = ids[:first]
 	}

@@ -66,20 +66,24 @@ func (s *partService) FollowParts(req *volleyv1.FollowPartsRequest, stream grpc.
 
 func (s *partService) sendRounds(ctx context.Context, w *watcher, job uint64, p *points.Points, send func(*volleyv1.FollowPartsResponse) error) error {
 	follower := jobresults.NewPartFollower(s.blobs, p.Set.Records(), send)
-	run, err := jobresults.NewRunRecorder(s.engine, s.blobs, p.Spec, p.Set.Layout())
+	run, err := jobresults.NewRunRecorder(s.engine, s.blobs, p.Spec, p.Set)
 	if err != nil {
 		return err
 	}
 	follower.Run = run
 	for {
 		before, _ := w.newest()
+		var gained []*volleyv1.Unit
 		progress, ended, began := &jobresults.Progress{ID: job, Spec: p.Spec}, false, time.Now()
 		if err := request.ViewJobByNumber(ctx, s.engine, job, func(_ *state.State, j *state.Job) {
 			progress.Size, progress.Blocks, ended = j.Size, j.Blocks(), j.TasksEnded()
 			progress.InputsChanged = j.HasChangedInput()
+			gained = state.GainedUnits(j)
 		}); err != nil {
 			return err
 		}
+		p.SetGainedUnits(gained, progress.Size)
+		follower.GrowTo(p.Set)
 		states, err := jobresults.ReadRecordStates(ctx, s.engine, progress, p.Set.Layout(), false)
 		if err != nil {
 			return err

@@ -303,6 +303,7 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	volleyv1.RegisterBlobServiceServer(r, s.Blobs)
 	volleyv1.RegisterOutputServiceServer(r, s.outputs)
 	volleyv1.RegisterPartServiceServer(r, &partService{engine: s.hub.engine, hub: s.hub, points: s.points, blobs: s.Blobs})
+	volleyv1.RegisterUnitServiceServer(r, &unitService{engine: s.hub.engine, blobs: s.Blobs, outputs: s.jobs.submitter.outputs})
 	volleyv1.RegisterNodeServiceServer(r, s.nodes)
 	volleyv1.RegisterNotifyServiceServer(r, notify.Service{Notifier: s.Notifier})
 	volleyv1.RegisterQueueServiceServer(r, s.queues)

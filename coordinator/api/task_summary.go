@@ -60,7 +60,7 @@ func (s *taskSummarizer) viewInSteps(ctx context.Context, n uint64, step func(*s
 func (s *taskSummarizer) countRanges(ctx context.Context, first, end uint64) error {
 	err := request.ViewJobByNumber(ctx, s.rows.engine, s.rows.job, func(_ *state.State, j *state.Job) {
 		s.counter.Blocks, end = j.Blocks(), min(end, state.TasksInUse(j))
-		s.rows.points.SetAdded(j.AddedRecords())
+		s.rows.points.FollowJob(j)
 	})
 	if err != nil || first >= end {
 		return err

@@ -156,6 +156,9 @@ var accessRules = map[string]accessRule{
 	volleyv1.ScheduleService_RunSchedule_FullMethodName:      {minRole: pki.Submitter, writes: true},
 	volleyv1.ScheduleService_DeleteSchedule_FullMethodName:   {minRole: pki.Submitter, writes: true},
 
+	volleyv1.UnitService_AddUnits_FullMethodName: {minRole: pki.Submitter, writes: true},
+	volleyv1.UnitService_OpenUnit_FullMethodName: {worker: true, local: true},
+
 	volleyv1.PartService_FollowParts_FullMethodName:  {minRole: pki.Viewer},
 	volleyv1.PartService_ReleaseParts_FullMethodName: {minRole: pki.Submitter, writes: true},
 

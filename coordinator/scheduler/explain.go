@@ -76,6 +76,9 @@ func explainState(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1
 	}
 	if c := j.Counts(); task == nil && j.AwaitsRecords() && c.Succeeded+c.Failed == j.Size {
 		r.Reason = what + " waits while its rows are searched for new records"
+		if state.LacksUnits(j) {
+			r.Reason = what + " waits while its script lists the source; if that script has ended, run it again"
+		}
 		return r
 	}
 	switch r.State {

@@ -118,7 +118,8 @@
 // the layout, which is in a blob: the done ones of tasks that have not succeeded, which grants
 // repeat, and the failed ones. Reports about records are fenced by the lease like results.
 // Their rows are appended unread to one buffer, until a StoreRows entry moves them to a blob.
-// The size of a map with Map.grow rises with AddRecords entries: see Growth.
+// The size of a map with Map.grow rises with AddRecords entries: see Growth. A map with DataSet.units gains records with
+// AddUnits and ReadUnit entries: see gainedUnits.
 // The tasks of an adaptive sweep are pending until DrawPoints entries give them their points: see PointsWanted.
 //
 // # Use and the fair order

@@ -230,7 +230,7 @@ func (j *Job) HasAllResults() bool {
 	if j.IsFlow() {
 		return j.terminal && firstFailure(j) < 0
 	}
-	return j.terminal && j.failed == 0 && !j.records.allFailed() && !j.Growth().hasUnreadRows() && !hasTooManyFailedRecords(j, j.taskSucceeded) && j.companionError == ""
+	return j.terminal && j.failed == 0 && !j.records.allFailed() && !j.mayLackRecords() && !hasTooManyFailedRecords(j, j.taskSucceeded) && j.companionError == ""
 }
 
 // Counts of the tasks by state.
@@ -824,7 +824,7 @@ func (j *Job) AppendHeld(list []HeldOutput, least int) []HeldOutput {
 // RecordCounts counts the records of a map with Map.data; nil for other jobs.
 func (j *Job) RecordCounts() *volleyv1.RecordCounts {
 	counts := j.records.counts(j.succeeded == j.Size)
-	if j.Growth().isEnabled() {
+	if j.Growth().isEnabled() || hasUnknownUnits(j) {
 		counts.Growing = j.Live()
 	}
 	return counts
@@ -846,11 +846,17 @@ func (j *Job) AddedRecords() []string {
 	return j.Growth().Records
 }
 
-// AwaitsRecords reports whether the job cannot end before the leader has looked for new records in its rows.
-func (j *Job) AwaitsRecords() bool { return j.Growth().hasUnreadRows() && !j.cancel }
+// AwaitsRecords reports whether the job cannot end before the leader has looked for new records in its rows, or before
+// the listing of its source is complete.
+func (j *Job) AwaitsRecords() bool { return j.mayLackRecords() && !j.cancel }
+
+func (j *Job) mayLackRecords() bool { return j.Growth().hasUnreadRows() || LacksUnits(j) }
 
 // MaxSize is the number of tasks that the job may come to have.
 func (j *Job) MaxSize() uint64 {
+	if j.Spec.GetSpace().GetMap().GetData().GetUnits().GetIsOpen() {
+		return max(j.Size, sharding.MaxRecordsInUnits)
+	}
 	return max(j.Size, j.Spec.GetSpace().GetMap().GetGrow().GetMaxRecords())
 }
 
@@ -1288,7 +1294,7 @@ func (j *Job) statusReason() string {
 		return finding.DescribeError(j.fatalWarning)
 	case j.multiNode != nil:
 		return multiNodeReason(j)
-	case j.cancel && (j.failed > 0 || j.companionError != "" || j.Growth().hasUnreadRows() || hasTooManyFailedRecords(j, j.taskSucceeded)):
+	case j.cancel && (j.failed > 0 || j.companionError != "" || j.mayLackRecords() || hasTooManyFailedRecords(j, j.taskSucceeded)):
 		return j.cancelReason
 	case j.companionError != "":
 		return j.companionError

@@ -597,6 +597,9 @@ func (lc *jobLifecycle) checkRestart(j *Job, failedOnly bool) error {
 	if failedOnly && j.failed > 0 && hasTooManyFailedRecords(j, j.taskSucceeded) {
 		return fmt.Errorf("%w: job %d has skipped more records than its maxFailures allows: run its job file again, which tries them too", ErrConflict, j.ID)
 	}
+	if LacksUnits(j) {
+		return fmt.Errorf("%w: the source of job %d was not listed to its end: run its script again", ErrConflict, j.ID)
+	}
 	return cmp.Or(lc.bindings.checkMayRunAgain(j), lc.pools.checkAccepts(j.Spec), lc.quotas.checkJobs(j.User, j.Spec))
 }
 

@@ -39,6 +39,7 @@ type mapRecords struct {
 	rowBlobs []string
 	heldRows []byte
 	growth   Growth
+	units    gainedUnits
 }
 
 // reportTime is when a report has arrived, in Unix milliseconds, and from which attempt.
@@ -62,11 +63,16 @@ func (m *mapRecords) forRerun(spec *volleyv1.JobSpec) *mapRecords {
 	if m != nil && m.growth.isEnabled() {
 		fresh.growth.Records, fresh.growth.Reruns = m.growth.Records, m.growth.Reruns+1
 	}
+	if m != nil {
+		fresh.units = m.units.clone()
+	}
 	return fresh
 }
 
 // total is the number of records so far.
-func (m *mapRecords) total() uint64 { return m.data.GetRecords() + uint64(len(m.growth.Records)) }
+func (m *mapRecords) total() uint64 {
+	return m.data.GetRecords() + uint64(len(m.growth.Records)) + m.units.records
+}
 
 // tasksOf returns the tasks that a report is about; false: the map has no such records. checkRecordReport
 // must have accepted the report.
@@ -81,7 +87,7 @@ func (m *mapRecords) tasksOf(r *volleyv1.RecordReport, size uint64) (sharding.Ru
 	if m.done.OnePerTask() {
 		tasks.Count = end
 	}
-	return tasks, tasks.End() <= size && end <= m.data.GetRecords()
+	return tasks, tasks.End() <= size && end <= m.data.GetRecords()+m.units.records
 }
 
 // addReused records what earlier jobs have done, after their tasks were reused.
@@ -213,6 +219,7 @@ func (m *mapRecords) clone() *mapRecords {
 		return nil
 	}
 	n := *m
+	n.units = m.units.clone()
 	n.done, n.failed, n.lastDone = m.done.Clone(), m.failed.Clone(), maps.Clone(m.lastDone)
 	return &n
 }
@@ -224,7 +231,7 @@ func (m *mapRecords) snapshot() *journalv1.SnapshotRecords {
 	}
 	s := &journalv1.SnapshotRecords{
 		ReusedCount: m.reusedCount, DoneCount: m.doneCount, Done: m.done.AppendPacked(nil), Failed: m.failed.AppendPacked(nil),
-		Growth: m.growth.snapshot(),
+		Growth: m.growth.snapshot(), IsListed: m.units.isListed,
 	}
 	for _, digest := range m.rowBlobs {
 		s.RowBlobs = append(s.RowBlobs, []byte(digest))
@@ -245,6 +252,7 @@ func (m *mapRecords) restore(s *journalv1.SnapshotRecords) error {
 	}
 	m.reusedCount, m.doneCount, m.heldRows = s.GetReusedCount(), s.GetDoneCount(), s.GetHeldRows()
 	m.growth = readGrowth(s.GetGrowth())
+	m.units.isListed = s.GetIsListed()
 	for _, digest := range s.GetRowBlobs() {
 		m.rowBlobs = append(m.rowBlobs, string(digest))
 	}
@@ -335,6 +343,12 @@ func checkRecordsSubmit(op *journalv1.Submit) error {
 	total, size := m.data.GetRecords(), op.GetSize()
 	if m.growth.isEnabled() {
 		total = size // see inheritedRecords
+	}
+	if units := m.data.GetUnits(); units != nil {
+		if m.done.OnePerTask() || (units.GetIsOpen() && units.GetUnread() > 0) {
+			return fmt.Errorf("%w: a map with units needs a layout, and is either open or has unread shards", ErrInvalid)
+		}
+		total += min(units.GetUnread(), sharding.MaxRecords)
 	}
 	switch {
 	case op.GetSpec().GetMultiNode() != nil:

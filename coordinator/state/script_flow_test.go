@@ -63,6 +63,8 @@ func flowSeed(f *testing.F, id uint64) []byte {
 		{Op: &journalv1.Entry_Rerun{Rerun: &journalv1.Rerun{Job: id, FlowRun: rerun}}},
 		stepEntry(&volleyv1.StepOf{Job: id, Index: 1, Run: 1}, "skip", 0),
 		{Op: &journalv1.Entry_ReleaseParts{ReleaseParts: &journalv1.ReleaseParts{Job: id + 1}}},
+		{Op: &journalv1.Entry_AddUnits{AddUnits: &journalv1.AddUnits{Job: id + 1, Units: []*volleyv1.Unit{{Records: 2}}}}},
+		{Op: &journalv1.Entry_ReadUnit{ReadUnit: &journalv1.ReadUnit{Job: id + 1, Task: 1, Unit: &volleyv1.Unit{Records: 2}}}},
 		{Op: &journalv1.Entry_JobPin{JobPin: &journalv1.JobPin{Job: id + 1, Pinned: true}}},
 		{Op: &journalv1.Entry_Purge{Purge: &journalv1.Purge{Jobs: []uint64{id}}}},
 	}})

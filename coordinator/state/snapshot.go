@@ -103,6 +103,11 @@ func (f *Frozen) Write(w io.Writer) error {
 				return err
 			}
 		}
+		for part := range slices.Chunk(GainedUnits(j), unitsPerFrame) {
+			if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_GainedUnits{GainedUnits: &volleyv1.UnitList{Units: part}}}); err != nil {
+				return err
+			}
+		}
 		for part := range slices.Chunk(j.HeldRows(), rowsPerFrame) {
 			if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_HeldRows{HeldRows: part}}); err != nil {
 				return err
@@ -243,6 +248,8 @@ func Read(r io.Reader) (*State, error) {
 			err = readChunk(job, m.Chunk)
 		case *journalv1.SnapshotFrame_AddedRecords:
 			err = readAddedRecords(job, m.AddedRecords)
+		case *journalv1.SnapshotFrame_GainedUnits:
+			err = restoreGainedUnits(job, m.GainedUnits)
 		case *journalv1.SnapshotFrame_HeldRows:
 			err = readHeldRows(job, m.HeldRows)
 		case *journalv1.SnapshotFrame_Lease:

@@ -383,6 +383,10 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return s.results.storeOutputs(op.StoreOutputs)
 	case *journalv1.Entry_DrawPoints:
 		return drawPoints(&s.lifecycle, op.DrawPoints)
+	case *journalv1.Entry_AddUnits:
+		return addUnits(&s.lifecycle, op.AddUnits)
+	case *journalv1.Entry_ReadUnit:
+		return readUnit(&s.lifecycle, op.ReadUnit)
 	case *journalv1.Entry_AddRecords:
 		return s.lifecycle.addRecords(op.AddRecords)
 	case *journalv1.Entry_StoreRows:

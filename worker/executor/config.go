@@ -124,6 +124,8 @@ type Agent struct {
 	ReadBlob stage.Source
 	// ReadSmallBlobs calls each with those of the blobs that the coordinator sends in one stream. It may be nil.
 	ReadSmallBlobs func(ctx context.Context, digests [][]byte, each func(digest, content []byte)) error
+	// OpenUnit is that of UnitService. It waits for a connection.
+	OpenUnit func(context.Context, *volleyv1.OpenUnitRequest) (*volleyv1.OpenUnitResponse, error)
 	// PutOutputs stores outputs with the coordinator; it waits for a connection. If it is nil, PutOutput is called for
 	// each, and Config.LocalBlobs must be nil too.
 	PutOutputs outputfiles.PutFunc

@@ -76,6 +76,9 @@ func encodeDataSet(spec *volleyv1.JobSpec) ([]byte, error) {
 	m := proto.CloneOf(spec.GetSpace().GetMap())
 	m.Data.Identities, m.Data.StatIdentities, m.Data.EarlierRows = nil, nil, nil
 	m.Data.Keys = nil
+	if units := m.Data.Units; units != nil {
+		units.Blobs = nil
+	}
 	if b := m.Data.Bundle; b != nil {
 		b.Chunks = nil // the index has them too
 	}

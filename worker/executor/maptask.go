@@ -78,6 +78,7 @@ type mapTask struct {
 	search    records.Search
 	postponer postponer
 	part      *shardPart // nil: the program is warm, or reports rows
+	units     *taskUnits // nil: the data set has none
 
 	// adopted is the process that an earlier agent started, until it has been waited for.
 	adopted *adoptedProcess
@@ -222,9 +223,16 @@ func (m *mapTask) awaitObjects(offsets []sharding.Run, failAlone bool) error {
 	return nil
 }
 
+func (m *mapTask) listRecords() ([]sharding.Run, error) {
+	if m.units != nil {
+		return m.units.records, nil
+	}
+	return m.slot.prep.records.recordsOf(m.task.Index, m.task.Count)
+}
+
 func (m *mapTask) newTracker() error {
 	t, prep := m.task, m.slot.prep
-	runs, err := prep.records.recordsOf(t.Index, t.Count)
+	runs, err := m.listRecords()
 	if err != nil {
 		return err
 	}

@@ -224,6 +224,9 @@ func (p *Prepared) FetchesObjects() bool { return p != nil && p.data.objects != 
 // ExpectTasks has the objects of the job's next tasks fetched ahead, in place of those of the last call. It
 // needs FetchesObjects, and may be called under the agent's lock.
 func (p *Prepared) ExpectTasks(tasks []sharding.Run) {
+	if p.data.HasUnits() { // their objects are known only once a task has opened them
+		return
+	}
 	var records []sharding.Run
 	for _, run := range tasks {
 		more, _ := p.data.recordsOf(run.First, run.Count) // such a task fails when it starts
@@ -235,6 +238,9 @@ func (p *Prepared) ExpectTasks(tasks []sharding.Run) {
 // ClaimObjects sets t.Objects to the records that t has to do. It needs FetchesObjects, and may be called
 // under the agent's lock.
 func (p *Prepared) ClaimObjects(t *Task) {
+	if p.data.HasUnits() { // see openTaskUnits
+		return
+	}
 	var records []sharding.Run
 	if layout := p.data.Layout(); t.Index < layout.Tasks() && t.Count <= layout.Tasks()-t.Index {
 		var positions sharding.Set

@@ -175,7 +175,7 @@ func (p *preparer) prepareData(ctx context.Context, j *Job, prep *Prepared) (err
 	if data == nil {
 		return nil
 	}
-	digests, _ := dataset.BlobsOf(&volleyv1.DataSet{Index: data.GetIndex(), Layout: data.GetLayout(), CellFiles: data.GetCellFiles()})
+	digests, _ := dataset.BlobsOf(&volleyv1.DataSet{Index: data.GetIndex(), Layout: data.GetLayout(), CellFiles: data.GetCellFiles(), Units: data.GetUnits()})
 	if b := data.GetBundle(); b != nil {
 		digests = append(digests, b.GetIndex()) // held for readLeftovers
 	}
@@ -183,7 +183,11 @@ func (p *preparer) prepareData(ctx context.Context, j *Job, prep *Prepared) (err
 		return err
 	}
 	fetcher := newBundleFetcher(p, j, prep)
-	set, err := dataset.Open(ctx, j.Spec, fetcher)
+	var blobs dataset.Blobs = fetcher
+	if data.GetUnits() != nil {
+		blobs = unitBlobs{fetcher, p.cfg.Agent.ReadBlob}
+	}
+	set, err := dataset.Open(ctx, j.Spec, blobs)
 	if err != nil {
 		return err
 	}

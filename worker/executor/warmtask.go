@@ -23,7 +23,11 @@ type warmTask struct {
 func newWarmTask(s *Slot, task *Task, r *Result) *warmTask {
 	t := &warmTask{mapTask: newMapTask(s, task)}
 	t.outputs = newTaskOutputs(s, task)
-	if err := t.newTracker(); err != nil {
+	var err error
+	if t.units, err = openTaskUnits(s, task); err == nil {
+		err = t.newTracker()
+	}
+	if err != nil {
 		r.SetNotStarted(err)
 		t.outputs.close(r)
 		return nil
@@ -124,5 +128,6 @@ func (t *warmTask) close(r *Result) {
 	}
 	r.addFinding(t.total.findings...) // about the files of programs that have ended
 	t.mapTask.close(r)
+	t.units.close(r)
 	t.outputs.close(r)
 }

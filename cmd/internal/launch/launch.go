@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -75,6 +76,7 @@ type Launch struct {
 	bill     pools.Bill
 	earlier  earlierRuns
 	scripts  scriptRuns
+	feeder   rangeFeeder
 	// startedIDs are the jobs that SubmitAll has left for Detach.
 	startedIDs []string
 	// unlockSubmit is not nil between Plan and Start.
@@ -126,6 +128,12 @@ func (l *Launch) Load(ctx context.Context) (err error) {
 	from.FindMachineSize = func(ctx context.Context, wanted *volleyv1.Resources) *volleyv1.Resources {
 		own := cmp.Or(l.request.Worker, l.request.Detached, &folder.WorkerOptions{}).FindMachineSize()
 		return findMachineSize(ctx, l.launcher.Opener, from.StateDir, own, wanted)
+	}
+	if l.request.Script != nil && from.KeptColumns != nil { // map_batches
+		from.SkipsDamagedFiles = true
+		if l.follows() && !l.isDryRun() {
+			from.KnowsUnits = sync.OnceValue(func() bool { return knowsUnits(ctx, l.launcher.Opener, from.StateDir) })
+		}
 	}
 	from.Pool = l.target.GetName()
 	from.SendData = l.hosts != nil || (l.target != nil && !l.sharesFiles())
@@ -460,6 +468,7 @@ func (l *Launch) Start(ctx context.Context, plan *Plan) (Started, error) {
 	}
 	if started.Action == Submit {
 		l.addOwnJob(started.JobID)
+		l.feeder.start(ctx, l.Session.Client, j)
 	}
 	if started.Action == TakeOver {
 		started.HadFailures = l.earlier.kept.GetCounts().GetFailed() > 0
@@ -698,6 +707,7 @@ type Closing struct {
 
 // Close takes the command's error. It replaces that with its root cause, or sets it to the error of closing.
 func (l *Launch) Close(ctx context.Context, err *error, closing Closing) {
+	*err = cmp.Or(l.feeder.stop(), *err)
 	l.ShowWarnings()
 	l.releaseSubmitLock()
 	if l.Session != nil {

@@ -112,7 +112,7 @@ func findingsOf(jobs []*submit.Job) (all []*volleyv1.Finding) {
 
 // NewSubmitter returns the submitter for a session.
 func (l Launcher) NewSubmitter(s *folder.Session) *submit.Submitter {
-	submitter := &submit.Submitter{Client: s.Client, OnLargeLayer: l.Observer.OnLargeLayer, OnTransfer: l.Observer.OnTransfer}
+	submitter := &submit.Submitter{Client: s.Client, OnLargeLayer: l.Observer.OnLargeLayer, OnTransfer: l.Observer.OnTransfer, OnNote: l.Observer.OnNote}
 	if s.IsLocal() {
 		submitter.Embedded = s
 	}

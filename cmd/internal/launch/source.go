@@ -73,6 +73,20 @@ func isClusterOld(ctx context.Context, o *folder.Opener, stateDir string) (isOld
 	return isOld
 }
 
+// knowsUnits is jobfile.Options.KnowsUnits.
+func knowsUnits(ctx context.Context, o *folder.Opener, stateDir string) bool {
+	const formatOfUnits = 11
+	knows := true
+	if stateDir == "" || embedded.MayHaveOwner(stateDir) {
+		_ = o.AskExisting(ctx, nil, func(s *folder.Session) error { // the submit reports a lasting error
+			info, err := s.ServerInfo(ctx)
+			knows = err != nil || info.GetJobFormat() >= formatOfUnits
+			return err
+		})
+	}
+	return knows
+}
+
 // findMachineSize is jobfile.Options.FindMachineSize. own is what this process may use, which in a task is only the
 // task's part. So a worker that runs already has the last word.
 func findMachineSize(ctx context.Context, o *folder.Opener, stateDir string, own, wanted *volleyv1.Resources) *volleyv1.Resources {

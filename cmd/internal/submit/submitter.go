@@ -53,6 +53,8 @@ type Submitter struct {
 	Embedded Folder
 	// BeforeTransfer is called before OnLargeLayer and OnTransfer.
 	BeforeTransfer func()
+	// OnNote gets lines about the progress of a long listing.
+	OnNote func(line string)
 	// OnLargeLayer is called before a large layer of an image is stored.
 	OnLargeLayer func(image string, bytes int64)
 	// OnTransfer is called before large data is read or sent. Calls of update, with bytes, may be concurrent.

@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/companion"
 	"github.com/volley-batch/volley/internal/cluster/credential"
+	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/tablefolder"
 	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/job/reads"
@@ -42,6 +43,8 @@ type tableOpener struct {
 	reuses bool
 	// job gets the blobs of the runs.
 	job *Job
+	// onNote may be nil.
+	onNote func(line string)
 }
 
 // openTables opens the tables of a job and its steps. Those of a schedule are only checked.
@@ -56,7 +59,7 @@ func openTables(ctx context.Context, s *Submitter, j *Job) error {
 			return err
 		}
 		o := j.options
-		opener := tableOpener{client: s.Client, user: user, job: j}
+		opener := tableOpener{client: s.Client, user: user, job: j, onNote: s.OnNote}
 		opener.isForCluster = s.Embedded == nil && !builtin.IsRemotePool(o.Pool)
 		opener.onlyLooks = o.DryRun || o.Stored
 		opener.reuses = j.Reuses() || o.Stored
@@ -129,11 +132,17 @@ func (t tableOpener) openTable(ctx context.Context, spec *volleyv1.JobSpec) (war
 		o.IsSlotUser = true
 	}
 	t.describeJob(&o, spec)
+	if t.job.Data.NeedsUnitPlan() && !t.onlyLooks {
+		publishLastJob(ctx, t, spec)
+	}
 	open := tablefolder.Open
 	if t.onlyLooks {
 		open = tablefolder.Inspect
 	}
 	opened, err := open(ctx, o)
+	if ofSource, ok := errors.AsType[*sourceError](err); ok {
+		return nil, ofSource
+	}
 	if err != nil {
 		return nil, fmt.Errorf("results.to: %w", err)
 	}
@@ -196,8 +205,17 @@ func (t tableOpener) describeJob(o *tablefolder.Options, spec *volleyv1.JobSpec)
 		return tablespec.IsNamedAfterTable(name) && tablespec.IsNamedAfterTable(spec.GetName())
 	}
 	unsent := map[string]*io.SectionReader{}
-	for _, b := range t.job.submission.Blobs {
-		unsent[string(b.Digest)] = b.Content
+	noteUnsent := func() {
+		for _, b := range t.job.submission.Blobs {
+			unsent[string(b.Digest)] = b.Content
+		}
+	}
+	noteUnsent()
+	if t.job.Data.NeedsUnitPlan() {
+		o.PlanUnits = func(ctx context.Context, notes dataset.TableNotes) (*volleyv1.JobSpec, error) {
+			defer noteUnsent()
+			return planUnits(ctx, t, spec, notes)
+		}
 	}
 	readStored := o.ReadBlob
 	o.ReadBlob = func(ctx context.Context, digest []byte, w io.Writer) error {

@@ -61,6 +61,7 @@ func (g *Grower) jobChanged(st *state.State, id uint64) {
 	switch j, growing := st.Job(id), g.jobs[id]; {
 	case j == nil || !j.Live():
 		g.stopJob(id)
+	case state.LacksUnits(j): // its client lists them
 	case !j.AwaitsRecords() && state.PointsWanted(j) == 0 || g.closed:
 	case growing == nil:
 		ctx, cancel := context.WithCancel(context.Background())

@@ -365,6 +365,9 @@ func (f *OutputReader) Close() {
 func AddResultBlobs(named map[string]bool, j *state.Job) {
 	j.StoredIn(named)
 	digests := dataset.BlobsOfJob(j.Spec)
+	for _, u := range state.GainedUnits(j) {
+		digests = append(digests, dataset.BlobsOfUnit(u)...)
+	}
 	for _, digest := range digests {
 		named[string(digest)] = true
 	}

@@ -30,6 +30,8 @@ type PartFollower struct {
 	seen, repeated *sharding.Bitmap
 	// early are receipts that were read before their records were done.
 	early []inventory.ReceiptRun
+	// ahead are those of records that the map did not have yet when the round began.
+	ahead []inventory.ReceiptRun
 
 	// unsent is the next message, with so many receipts.
 	unsent  *volleyv1.FollowPartsResponse
@@ -40,6 +42,16 @@ type PartFollower struct {
 // NewPartFollower is for a map with so many records.
 func NewPartFollower(blobs dataset.Blobs, records uint64, send func(*volleyv1.FollowPartsResponse) error) *PartFollower {
 	return &PartFollower{blobs: blobs, records: records, send: send, repeated: sharding.NewBitmap(records), unsent: &volleyv1.FollowPartsResponse{StartsOver: true}}
+}
+
+// GrowTo comes before each round of a map that gains units.
+func (f *PartFollower) GrowTo(set *dataset.Set) {
+	f.records = set.Records()
+	f.repeated.Grow(f.records)
+	if f.seen != nil {
+		f.seen.Grow(f.records)
+	}
+	f.Run.growTo(set)
 }
 
 // SendNew sends the rows of the records that have become done. Unless the round is the last, it ends with caught_up.
@@ -55,7 +67,13 @@ func (f *PartFollower) SendNew(ctx context.Context, states *RecordStates, isLast
 		f.selectDone(r, states.Done)
 	}
 	hasRepeats := false
+	ahead := f.ahead
+	f.ahead = nil
 	take := func(r inventory.ReceiptRun) {
+		if r.RecordRun().End() > f.records {
+			f.ahead = append(f.ahead, r)
+			return
+		}
 		for again := range f.seen.RunsIn(r.RecordRun()) {
 			f.repeated.Add(again)
 			hasRepeats = true
@@ -66,8 +84,11 @@ func (f *PartFollower) SendNew(ctx context.Context, states *RecordStates, isLast
 		}
 	}
 	err := EachReceipt(ctx, f.blobs, earlier, nil, f.records, take)
+	for _, r := range ahead {
+		take(r)
+	}
 	if err == nil {
-		err = f.cursor.eachNewReceipt(ctx, f.blobs, states.Chunks, skipUnknownRecords(f.records, take))
+		err = f.cursor.eachNewReceipt(ctx, f.blobs, states.Chunks, take)
 	}
 	if err == nil && (hasRepeats || f.Run.needsAllReceipts()) {
 		err = f.startOver(ctx, states)
@@ -142,6 +163,9 @@ func (f *PartFollower) selectRows(r inventory.ReceiptRun) {
 }
 
 func (f *PartFollower) flush() {
+	for f.sendErr == nil && f.Run.hasManyUnsentUnits() {
+		f.sendErr = f.send(&volleyv1.FollowPartsResponse{Run: f.Run.takeUnits()})
+	}
 	f.unsent.Run = f.Run.takeUpdate(f.unsent.GetStartsOver())
 	if f.sendErr == nil {
 		f.sendErr = f.send(f.unsent)

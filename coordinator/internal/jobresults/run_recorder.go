@@ -20,6 +20,9 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
+// unitsPerMessage keeps a message at a few MiB.
+const unitsPerMessage = 4096
+
 // RunRecorder makes FollowPartsResponse.run for one PartFollower. Its methods do nothing on nil.
 type RunRecorder struct {
 	engine request.Engine
@@ -38,12 +41,44 @@ type RunRecorder struct {
 	spec                   []byte
 	facts                  *volleyv1.RunFacts
 	receipts, keptReceipts inventory.ReceiptList
+	unsentUnits            []*volleyv1.Unit
+	// gained counts the gained units that were sent or are in unsentUnits.
+	gained int
 }
 
 // NewRunRecorder is for a map whose tasks write its table.
-func NewRunRecorder(eng request.Engine, blobs dataset.Blobs, spec *volleyv1.JobSpec, layout *sharding.Layout) (*RunRecorder, error) {
+func NewRunRecorder(eng request.Engine, blobs dataset.Blobs, spec *volleyv1.JobSpec, set *dataset.Set) (*RunRecorder, error) {
+	planned, _ := set.Units()
 	described, err := proto.MarshalOptions{Deterministic: true}.Marshal(tablespec.Describe(spec))
-	return &RunRecorder{engine: eng, blobs: blobs, layout: layout, spec: described}, err
+	return &RunRecorder{engine: eng, blobs: blobs, layout: set.Layout(), spec: described, unsentUnits: slices.Clip(planned)}, err
+}
+
+func (r *RunRecorder) growTo(set *dataset.Set) {
+	if r == nil {
+		return
+	}
+	_, gained := set.Units()
+	r.layout = set.Layout()
+	r.unsentUnits = append(r.unsentUnits, gained[r.gained:]...)
+	r.gained = len(gained)
+	if r.keptFromEarlier != nil {
+		r.keptFromEarlier.Grow(set.Records())
+	}
+}
+
+func (r *RunRecorder) hasManyUnsentUnits() bool {
+	return r != nil && len(r.unsentUnits) > unitsPerMessage
+}
+
+// takeUnits returns an update that has only the next units.
+func (r *RunRecorder) takeUnits() *volleyv1.TableRun {
+	count := min(len(r.unsentUnits), unitsPerMessage)
+	if count == 0 {
+		return nil
+	}
+	list, _ := proto.Marshal(&volleyv1.UnitList{Units: r.unsentUnits[:count]}) // they were decoded before
+	r.unsentUnits = r.unsentUnits[count:]
+	return &volleyv1.TableRun{Units: [][]byte{list}}
 }
 
 // BeginRound comes after the states of the records were read, so that the facts cover all that are done.
@@ -128,6 +163,7 @@ func (r *RunRecorder) takeUpdate(startsOver bool) *volleyv1.TableRun {
 		return nil
 	}
 	update := &volleyv1.TableRun{Spec: r.spec, Facts: r.facts, StartsOver: startsOver, Receipts: r.receipts.Encode(), KeptReceipts: r.keptReceipts.Encode()}
+	update.Units = r.takeUnits().GetUnits()
 	r.spec = nil
 	r.facts = nil
 	r.dropReceipts()

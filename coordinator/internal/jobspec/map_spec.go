@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"path"
+	"slices"
 
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
@@ -66,6 +67,8 @@ func checkMap(spec *volleyv1.JobSpec) error {
 		return request.Invalid("map.data.schema has %d bytes: at most %d are possible", len(d.GetSchema()), dataset.MaxSchemaBytes)
 	case len(d.GetEarlierRows()) > 0:
 		return request.Invalid("map.data.earlier_rows is set by the coordinator: leave it empty, and submit with reuse")
+	case d.GetUnits() != nil:
+		return checkUnitPlan(spec)
 	case d.GetRecords() == 0 || d.GetRecords() > maxMapRecords:
 		return request.Invalid("map.data.records is %d: 1 to %d are possible", d.GetRecords(), maxMapRecords)
 	case d.GetTasks() == 0 || d.GetTasks() > d.GetRecords():
@@ -78,6 +81,27 @@ func checkMap(spec *volleyv1.JobSpec) error {
 		return request.Invalid("map.data has neither identities nor stat_identities")
 	case d.GetSharedPath() != "" && !path.IsAbs(d.GetSharedPath()):
 		return request.Invalid("map.data.shared_path %q must be an absolute path", request.Clip(d.GetSharedPath()))
+	}
+	return checkDataDigests(d)
+}
+
+// checkUnitPlan is the rest of checkMap for a data set with units.
+func checkUnitPlan(spec *volleyv1.JobSpec) error {
+	m := spec.GetSpace().GetMap()
+	d := m.GetData()
+	isOfBatches := m.GetServe() && spec.GetResults().GetWrittenByTasks() && m.GetGrow() == nil
+	isDigest := func(digest []byte) bool { return len(digest) == sha256.Size }
+	switch {
+	case !isOfBatches || !sharding.TracksRecords(spec):
+		return request.Invalid("map.data.units is for a warm program that writes its table")
+	case d.GetRecords() == 0 || d.GetRecords() > sharding.MaxRecordsInUnits:
+		return request.Invalid("map.data.records is %d: 1 to %d are possible", d.GetRecords(), sharding.MaxRecordsInUnits)
+	case len(d.GetIdentities())+len(d.GetStatIdentities())+len(d.GetKeys()) > 0:
+		return request.Invalid("map.data.units excludes identities and keys: the units have them")
+	case !isDigest(d.GetUnits().GetList()) || !isDigest(d.GetLayout()):
+		return request.Invalid("map.data.units.list and map.data.layout must be SHA-256 digests")
+	case slices.ContainsFunc(d.GetUnits().GetBlobs(), func(digest []byte) bool { return !isDigest(digest) }):
+		return request.Invalid("map.data.units.blobs must be SHA-256 digests")
 	}
 	return checkDataDigests(d)
 }

@@ -165,6 +165,9 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 	if err != nil {
 		return nil, err
 	}
+	if points.DataOf(p.Spec).GetUnits() != nil {
+		return out, planUnits(ctx, pl, out, now, jobs)
+	}
 	if len(jobs) == 0 && len(now.runs) > 0 {
 		if err := pl.maps.planRecords(ctx, out, now, nil, pl.MaxTaskGroups); err != nil {
 			return nil, err
@@ -234,6 +237,10 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 
 // planMap plans a map with Map.data.
 func (pl *Planner) planMap(ctx context.Context, out *plan, now *comparison, jobs []*earlierJob) error {
+	jobs = slices.DeleteFunc(slices.Clone(jobs), hasUnits) // the runs of their table speak for them
+	if len(jobs) == 0 {
+		return pl.maps.planRecords(ctx, out, now, nil, pl.MaxTaskGroups)
+	}
 	if grows(now.Spec) {
 		return planGrowingMap(ctx, pl, out, now, jobs)
 	}

@@ -164,7 +164,8 @@ func reuseRecords(ctx context.Context, outputs *jobresults.OutputStore, op *jour
 	op.DoneRecords, op.ReusedRecords = r.seeds, r.done
 	op.Size, op.AddedRecords = max(op.GetSize(), r.grownTo), r.added
 	if r.layout != nil {
-		data.Tasks, op.Size = r.layout.Tasks(), r.layout.Tasks()
+		data.Tasks = r.layout.Tasks()
+		op.Size = data.GetTasks() + data.GetUnits().GetUnread()
 		if data.Layout, err = outputs.WriteBlob(ctx, r.layout.EncodeTo); err != nil {
 			return err
 		}

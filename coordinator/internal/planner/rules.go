@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -159,5 +160,8 @@ func (c joinCase) keepsOtherResults() bool {
 
 func (c joinCase) hasOtherTasks() bool {
 	hasOtherSize := c.live.Size != c.now.Size() && c.now.Set == nil // the tasks of a map over data are formed anew
+	if points.DataOf(c.live.Spec).GetUnits() != nil || points.DataOf(c.now.Spec).GetUnits() != nil {
+		return !haveSameUnits(c.live.Spec, c.now.Spec)
+	}
 	return hasOtherSize || !proto.Equal(submittedSpace(c.live.Spec), submittedSpace(c.now.Spec))
 }

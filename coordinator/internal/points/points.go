@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
@@ -72,6 +73,20 @@ func (p *Points) OpenData(ctx context.Context, blobs dataset.Blobs) (err error) 
 		p.Records.SkipBulk()
 	}
 	return nil
+}
+
+// FollowJob gives the points what a job has gained since its submit. It is called in a view.
+func (p *Points) FollowJob(j *state.Job) {
+	p.SetAdded(j.AddedRecords())
+	p.SetGainedUnits(state.GainedUnits(j), j.Size)
+}
+
+// SetGainedUnits is dataset.Set.WithGainedUnits for the open data set.
+func (p *Points) SetGainedUnits(gained []*volleyv1.Unit, tasks uint64) {
+	if p.Records != nil && DataOf(p.Spec).GetUnits() != nil {
+		p.Set = p.Set.WithGainedUnits(gained, tasks)
+		p.Records.SetGainedUnits(p.Set)
+	}
 }
 
 // SetAdded extends the open data set by all records that rows have added to the map so far, or gives an adaptive sweep
@@ -187,7 +202,7 @@ func (p *Points) Size() uint64 {
 			return p.Set.Records()
 		}
 		if d := kind.Map.GetData(); d != nil {
-			return d.GetTasks()
+			return d.GetTasks() + d.GetUnits().GetUnread()
 		}
 		if p.shards == nil { // see LacksRecords
 			return 1

@@ -47,9 +47,10 @@ func BlobsOf(d *volleyv1.DataSet) (forWorkers, all [][]byte) {
 			}
 		}
 	}
-	add(d.GetIndex(), d.GetLayout(), d.GetCellFiles())
+	add(d.GetIndex(), d.GetLayout(), d.GetCellFiles(), d.GetUnits().GetList())
 	add(d.GetCopies()...)
 	n := len(all)
+	add(d.GetUnits().GetBlobs()...)
 	for _, p := range slices.Concat(d.GetIdentities(), d.GetStatIdentities(), d.GetKeys()) {
 		add(p.GetDigest())
 	}

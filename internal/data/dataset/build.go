@@ -62,11 +62,20 @@ type BuildOptions struct {
 	// IsOutput says which local files the job has written itself. A glob or folder leaves them out. It may be nil.
 	IsOutput func(path string) bool
 
+	// FirstRecords, unless 0, is how many records the data set has at most.
+	FirstRecords uint64
+	// SkipsDamaged leaves out files of Parquet or tar that cannot be read, with a warning: see Built.HasSkippedFiles.
+	SkipsDamaged bool
+	// MayPlanUnits is asked whether a large source may be planned by unit: see Built.PlanUnits. nil: it may not.
+	MayPlanUnits func() bool
 	// CopyBytes is the size of all files of a table up to which they are copied to blobs. Default: 64 MiB.
 	CopyBytes int64
 	// HashBytes and HashFiles bound all files of a map over files that are identified by their content.
 	// Default: 1 GiB and 200,000.
 	HashBytes, HashFiles int64
+	// StreamObjects is from how many loose objects on a source is planned by unit, and RangeObjects how many a unit has
+	// on average. Default: 20,000 and 4,096.
+	StreamObjects, RangeObjects int64
 }
 
 // mayHash reports whether so many local files are identified by their content.
@@ -99,6 +108,11 @@ func Build(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions) (_ 
 		m.Columns = nil // a table.View with an empty list has no columns, where a Map has all
 	}
 	b := &builder{ctx: ctx, m: m, o: o, at: location{dir: dir}, data: &volleyv1.DataSet{}, selected: newSelection(m.GetColumns())}
+	defer func() {
+		if err != nil {
+			b.stream.close()
+		}
+	}()
 	pattern, err := b.list()
 	if err != nil {
 		return nil, err
@@ -116,7 +130,7 @@ func Build(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions) (_ 
 	if b.blobs, err = newBlobFile(); err != nil {
 		return nil, err
 	}
-	if err := b.build(options, isTable); err != nil {
+	if err := buildOrPrepareUnits(b, options, isTable); err != nil {
 		if ctx.Err() != nil {
 			err = fmt.Errorf("read %s: %w", m.GetOver(), context.Cause(ctx))
 		}
@@ -188,6 +202,14 @@ type builder struct {
 	// recordKeys is nil unless the values of some columns are the keys.
 	recordKeys *keyWriter
 	ambiguity  *Ambiguity
+	// stream is nil unless objects are still being listed. planner is nil unless the source is planned by unit.
+	stream  *objectStream
+	planner *unitPlanner
+	// isUnit says that the files are one unit of a source. sampleColumns are then those that its samples have.
+	isUnit        bool
+	sampleColumns []string
+	// hasSkippedFiles is as in Built.
+	hasSkippedFiles bool
 
 	warnings []*volleyv1.Finding
 	// Of Map.file_columns. firstCellPath is that of a local file; empty: they name none.
@@ -200,6 +222,7 @@ func (b *builder) newBuilt() *Built {
 	return &Built{
 		firstPath: b.firstPath(), data: b.data, blobs: b.blobs, warnings: b.warnings, hasKeys: b.o.Keys,
 		ModifiedAt: b.newest / 1e6, Bytes: b.bytes, MissingFiles: b.missingFiles, Ambiguity: b.ambiguity,
+		HasSkippedFiles: b.hasSkippedFiles, planner: b.planner,
 	}
 }
 
@@ -273,7 +296,8 @@ func (b *builder) addIndexColumn() error {
 
 // list finds the files. pattern is false if `over` is the name of one.
 func (b *builder) list() (pattern bool, err error) {
-	found, err := listFiles(b.ctx, b.at.dir, b.m)
+	found, stream, err := listSource(b.ctx, b.at.dir, b.m, b.o)
+	b.stream = stream
 	if b.o.IsOutput != nil && found.bucketURL == "" {
 		others := slices.DeleteFunc(slices.Clone(found.files), func(f listedFile) bool { return b.o.IsOutput(b.at.path(f)) })
 		if len(others) > 0 { // else the job asks for these very files
@@ -308,6 +332,9 @@ func (b *builder) build(options table.Options, isTable bool) (err error) {
 		err = b.addFiles()
 	}
 	if err != nil {
+		return err
+	}
+	if err := cutToFirstRecords(b); err != nil {
 		return err
 	}
 	b.addKeyWarnings()
@@ -413,7 +440,7 @@ func (b *builder) countRecord(size uint32) error {
 
 // addToShards adds the next record, if shards depend on sizes.
 func (b *builder) addToShards(record uint64, size uint32) error {
-	if b.bySize == nil {
+	if b.bySize == nil || (b.o.FirstRecords > 0 && record >= b.o.FirstRecords) {
 		return nil
 	}
 	b.bySize.Add(record, size)
@@ -466,6 +493,9 @@ func (b *builder) addFileKeys() (err error) {
 
 // addFiles makes each file a record.
 func (b *builder) addFiles() error {
+	if n := b.o.FirstRecords; n > 0 && n < uint64(b.found.n) {
+		b.found = b.found.first(int(n))
+	}
 	b.index.files, b.data.Columns = b.found, slices.Clone(fileColumns)
 	b.warnings = append(b.warnings, warnOfLFSPointers(b.at, &b.found)...)
 	if b.m.GetTyped() {

@@ -26,6 +26,10 @@ type Built struct {
 	// Ambiguity is nil unless BuildOptions.Kept were found not to tell the records apart.
 	Ambiguity *Ambiguity
 
+	// HasSkippedFiles says that BuildOptions.SkipsDamaged has left out a file for which the table may have rows.
+	HasSkippedFiles bool
+	// planner is nil unless the source is planned by unit.
+	planner *unitPlanner
 	// firstPath is what DataSet.shared_path is without copies.
 	firstPath string
 	data      *volleyv1.DataSet
@@ -122,10 +126,38 @@ func (b *Built) changeIdentities(ctx context.Context, change func(record, id uin
 	return nil
 }
 
+// NeedsUnitPlan reports whether the data set is only an example until PlanUnits. b may be nil.
+func (b *Built) NeedsUnitPlan() bool { return b != nil && b.planner != nil }
+
+// PlanUnits gives a spec its data set, and returns the units that have records so far. It blocks while it lists objects
+// and reads shards. It may be called again with what the table knows then, but not after NextRange.
+func (b *Built) PlanUnits(ctx context.Context, spec *volleyv1.JobSpec, o UnitOptions) (units []*volleyv1.Unit, warnings []*volleyv1.Finding, _ error) {
+	data, units, err := b.planner.plan(ctx, spec, o)
+	if err != nil {
+		return nil, nil, err
+	}
+	b.data = data
+	b.HasSkippedFiles = b.planner.mayLoseRows
+	spec.GetSpace().GetMap().Data = data
+	return units, b.planner.takeWarnings(), nil
+}
+
+// NextRange blocks until the listing of a plan with UnitPlan.is_open has a further unit. After the last it returns io.EOF.
+func (b *Built) NextRange(ctx context.Context) (*BuiltUnit, error) {
+	u, err := b.planner.nextRange(ctx)
+	if err == nil {
+		u.RecordsPerTask = NewShardCutter(b.planner.m, b.planner.objects, nil).rows
+	}
+	return u, err
+}
+
 // Close frees the temporary file. b may be nil.
 func (b *Built) Close() error {
 	if b == nil {
 		return nil
+	}
+	if b.planner != nil {
+		b.planner.stream.close()
 	}
 	return b.blobs.f.Close()
 }

@@ -22,4 +22,34 @@
 // Files and large tables are read in place. One whose size or modification time is not as listed is an
 // error: its identities, and the positions of its records, would be wrong. Errors about the data or the
 // job file are *sharding.Error or *table.Error.
+//
+// # Planning by unit
+//
+// An exact plan handles every record before any task starts. A large source of map_batches in S3 is planned by unit
+// instead (fitsUnits in unit_planner.go). A unit is a tar file, or a range of keys (rangeCutter in range_cutter.go). It has
+// its own index, identities and keys, which are those of an exact plan, so both kinds of job reuse each other's rows.
+// Build then makes only an example. [Built.PlanUnits] follows when the table has been read, whose runs list their units.
+//
+// A job has the units that its submit knows, and gains others while it runs. Each gets the next record numbers.
+//
+//   - A shard that the table has with the same ETag is known, and nothing of it is read. Its pieces of identities are in
+//     the table, and match by their digests.
+//   - The submit reads a shard if the table may have rows for its samples (newShardChoice in shard_choice.go). It also
+//     reads a few to learn the columns, and all new ones if they are too few to give each slot two.
+//   - Any other shard is unread, and is one task. That downloads it, identifies its samples, reports them to the
+//     coordinator, and serves its program from the copy ([DownloadShard]).
+//   - Loose objects are identified by the listing, in every run. If the table is empty, the job begins with the first
+//     range, and the submit adds the others. Otherwise the listing is completed first.
+//
+// So no unit that a job gains replaces a row, and a job knows all that it drops before it starts. Plans, refusals and the
+// publisher work as for an exact plan. The coordinator takes rows only from the table's runs, since it lacks the
+// identities of known units (planUnits in coordinator/internal/planner/unit_planner.go).
+//
+// On paper, 10⁹ samples in 10⁵ shards on 1,000 workers cost this. The submit lists 100 pages, and the list of units has
+// 10 MB, which each worker fetches once. Each shard costs two calls and one journal entry of about 500 bytes, so the state
+// has 50 MB of units. At 500 samples a second and worker, 50 shards begin each second. Their identities and keys, 24 bytes
+// for each sample, pass the coordinator at 12 MB/s, and take 24 GB there and in the table. A round of FollowParts holds
+// about seven bits for each record, or 900 MB. Those two bound a job (sharding.MaxRecordsInUnits). A later run reads a
+// run file of 50 MB, and no identities of unchanged shards. As loose objects, the same records need 10⁶ pages in every
+// run, or some five hours of one CPU, and 50 GB of names with the coordinator: at that size, use shards.
 package dataset

@@ -35,6 +35,9 @@ func formatOfEnding(name string) volleyv1.MapFormat {
 	return formatFiles
 }
 
+// HasEndingOfTable reports whether a map with Map.typed reads the records in a file of this name.
+func HasEndingOfTable(name string) bool { return formatOfEnding(name) != formatFiles }
+
 // isNote reports whether a file beside tables of a format only describes them.
 func isNote(name string, format volleyv1.MapFormat) bool {
 	base := strings.ToUpper(path.Base(name))

@@ -49,6 +49,17 @@ func (l *fileList) add(f listedFile) {
 	l.n++
 }
 
+// first returns a list of the first n entries.
+func (l *fileList) first(n int) (head fileList) {
+	for i, f := range l.eachFile {
+		if i == n {
+			break
+		}
+		head.add(f)
+	}
+	return head
+}
+
 // parse takes n entries from d.
 func (l *fileList) parse(d *decoder, n int) {
 	l.data, l.n = d.rest, n

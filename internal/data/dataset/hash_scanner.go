@@ -4,10 +4,12 @@ package dataset
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 
 	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 // maxParallelScans bounds the files that are read at a time, each with its pages or blocks in memory.
@@ -33,6 +35,8 @@ func (s *hashScanner) scanFiles() error {
 	isRemote := s.at.bucketURL != "" && s.copies == nil
 	if isRemote {
 		width, s.cache = maxParallelScans, scanCache(s.o.CacheDir)
+	}
+	if isRemote && !s.isUnit {
 		defer s.cache.trim(maxScanCacheBytes)
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
@@ -43,6 +47,10 @@ func (s *hashScanner) scanFiles() error {
 			(<-result).scan.close()
 		}
 	}()
+	if s.o.FirstRecords > 0 { // the first file is mostly enough
+		width = 1
+	}
+	var damaged DamageError
 	for next := 0; next < s.found.n || len(running) > 0; {
 		for ; next < s.found.n && len(running) < width; next++ {
 			result, i := make(chan scannedFile, 1), next
@@ -51,10 +59,22 @@ func (s *hashScanner) scanFiles() error {
 		}
 		done := <-running[0]
 		running = running[1:]
+		if damage, ok := errors.AsType[*DamageError](done.err); ok {
+			damaged.Files = append(damaged.Files, damage.Files...)
+			continue
+		}
 		if err := s.addScan(done); err != nil {
 			return err
 		}
+		if s.o.FirstRecords > 0 && s.data.GetRecords() >= s.o.FirstRecords {
+			break
+		}
 	}
+	if len(damaged.Files) > 0 && (!s.o.SkipsDamaged || s.data.GetRecords() == 0) {
+		return &damaged
+	}
+	s.hasSkippedFiles = len(damaged.Files) > 0
+	s.warnings = finding.Append(s.warnings, damaged.toWarning())
 	if isRemote {
 		s.schema.RemoteFiles = s.index.files.n
 	}

@@ -217,8 +217,7 @@ func withoutMarkers(files []listedFile, format volleyv1.MapFormat, dir, over str
 // search is matchAll without litter, unless the pattern asks for that.
 func search(ctx context.Context, dir string, m *volleyv1.Map, root, over string) (listing, error) {
 	found, err := matchAll(ctx, dir, m, root, over)
-	patterns, _ := sharding.ExpandBraces(over) // braces that it refuses are text
-	if err != nil || slices.ContainsFunc(append(patterns, over, root), litter.IsIn) {
+	if err != nil || asksForLitter(root, over) {
 		return found, err
 	}
 	isLitter := func(f listedFile) bool { return litter.IsIn(f.name) }
@@ -230,6 +229,11 @@ func search(ctx context.Context, dir string, m *volleyv1.Map, root, over string)
 		return listing{}, noRecordsError(over, "no records: only files like %s match, which file managers and editors leave", found.litter)
 	}
 	return found, nil
+}
+
+func asksForLitter(root, over string) bool {
+	patterns, _ := sharding.ExpandBraces(over) // braces that it refuses are text
+	return slices.ContainsFunc(append(patterns, over, root), litter.IsIn)
 }
 
 // matchAll returns all that a name or pattern matches below root, with names relative to dir. A folder is an error, and sets isFolder.
@@ -255,7 +259,7 @@ func matchAll(ctx context.Context, dir string, m *volleyv1.Map, root, over strin
 		})
 		return l, nil
 	}
-	objects, err := remote.List(ctx, over)
+	objects, err := listObjects(ctx, over)
 	if errors.Is(err, remote.ErrNoMatch) {
 		return listing{}, noRecordsError(over, "%v", err)
 	}
@@ -264,7 +268,11 @@ func matchAll(ctx context.Context, dir string, m *volleyv1.Map, root, over strin
 	}
 	l := listing{files: make([]listedFile, len(objects)), isPattern: objects[0].URL != over, bucketURL: strings.TrimSuffix(objects[0].URL, objects[0].Key)}
 	for i, o := range objects {
-		l.files[i] = listedFile{name: o.Key, size: o.Size, modTime: o.Modified.UnixNano(), etag: o.ETag}
+		l.files[i] = fileOfObject(o)
 	}
 	return l, nil
+}
+
+func fileOfObject(o remote.Object) listedFile {
+	return listedFile{name: o.Key, size: o.Size, modTime: o.Modified.UnixNano(), etag: o.ETag}
 }

@@ -26,6 +26,7 @@ const maxReadBytes = 16 << 20
 //
 // The answer is a line {"size": N} and N bytes, or a line {"error": "…"}. A ReadServer belongs to one goroutine.
 type ReadServer struct {
+	set    *Set
 	cursor tableCursor
 	answer bytes.Buffer
 }
@@ -39,7 +40,7 @@ type readRequest struct {
 
 // NewReadServer returns a server that works until ctx ends.
 func NewReadServer(ctx context.Context, set *Set) *ReadServer {
-	return &ReadServer{cursor: tableCursor{ctx: ctx, set: set, view: table.View{Columns: set.selectedNames, RawMembers: true}}}
+	return &ReadServer{set: set, cursor: tableCursor{ctx: ctx, set: set, view: table.View{Columns: set.selectedNames, RawMembers: true}}}
 }
 
 // Close closes the open file.
@@ -63,7 +64,8 @@ func (s *ReadServer) prepareAnswer(line []byte) error {
 	if err := json.Unmarshal(line, &request); err != nil {
 		return fmt.Errorf(`want {"read": {"file": 0, "offset": 0, "size": 4096}}: %w`, err)
 	}
-	switch r, set := request.Read, s.cursor.set; {
+	set := s.set
+	switch r := request.Read; {
 	case r.Schema && set.data.GetSchema() == "":
 		untyped := schema{Records: recordsAreUntyped, Columns: set.data.GetColumns()}
 		if set.indexColumn != "" {
@@ -112,6 +114,11 @@ func (s *ReadServer) readBytes(file int, offset, size int64) error {
 }
 
 func (s *ReadServer) readSamples(first, count uint64) error {
+	if s.set.units != nil {
+		if err := s.cursor.moveToUnit(s.set, first); err != nil {
+			return err
+		}
+	}
 	set := s.cursor.set
 	if !set.hasFormat(table.WebDataset) || count == 0 || first >= set.data.GetRecords() || count > set.data.GetRecords()-first {
 		return fmt.Errorf("the data set has no %d samples from %d on", count, first)

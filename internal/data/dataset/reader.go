@@ -21,7 +21,9 @@ import (
 // Reader reads the records of a Set by their numbers. Successive records are the cheapest. It belongs to
 // one goroutine, and can be used on after an error.
 type Reader struct {
+	// set is whole, or in a set with units that of the last record.
 	set       *Set
+	whole     *Set
 	cursor    tableCursor
 	localPath func(record uint64) string
 	unchecked bool
@@ -105,17 +107,17 @@ func (r *Reader) HasPieces() bool { return r.set.hasPieces }
 //
 //	{"file": 3, "name": "a.parquet", "size": 9000, "record": 1017, "row": 17, "count": 256, "partitions": {"year": 2024}}
 //
-// record counts in the data set, and row in the file. It reads no data, but fails if a local file has changed.
+// record counts in the data set, and row in the file. A shard with members that DataSet.schema lacks has "columns" too. It reads no data, but fails if a local file has changed.
 func (r *Reader) AppendPieces(dst []byte, runs ...sharding.Run) (_ []byte, err error) {
 	start, lastFile := len(dst), -1
 	var ofFile []byte
 	for _, records := range runs {
 		for record := records.First; record < records.End(); {
-			if err := r.checkRange(record); err != nil {
+			if err := r.moveTo(record); err != nil {
 				return dst, err
 			}
 			file := r.set.index.fileOf(record)
-			if file != lastFile {
+			if file != lastFile || r.whole.units != nil {
 				ofFile, err = r.appendFileOfPiece(ofFile[:0], file)
 				if err != nil {
 					return dst, err
@@ -143,8 +145,12 @@ func (r *Reader) appendFileOfPiece(dst []byte, file int) ([]byte, error) {
 		}
 	}
 	partitions := bytes.TrimPrefix(appendMembers(nil, s.index.partitions.fieldsOf(f.name, table.Parquet)), []byte(","))
-	return fmt.Appendf(dst, `{"file":%d,"name":%s,"size":%d,"partitions":{%s}`,
-		file, sharding.StringValue(s.at.label(f)).AppendJSON(nil), f.size, partitions), nil
+	dst = fmt.Appendf(dst, `{"file":%d,"name":%s,"size":%d,"partitions":{%s}`,
+		file, sharding.StringValue(s.at.label(f)).AppendJSON(nil), f.size, partitions)
+	if s.widerColumns != nil {
+		dst = fmt.Appendf(dst, `,"columns":%s`, s.widerColumns)
+	}
+	return dst, nil
 }
 
 // SetAdded makes successive records readable that rows have added to the map, in place of those of the last call.
@@ -170,7 +176,16 @@ func (r *Reader) Identities() (_ []rows.Identity, err error) {
 	return list, nil
 }
 
-func (r *Reader) checkRange(record uint64) error {
+// SetGainedUnits makes the records readable that a result of WithGainedUnits has.
+func (r *Reader) SetGainedUnits(grown *Set) { r.whole = grown }
+
+// moveTo chooses the unit of a record, and returns an error if there is no such record.
+func (r *Reader) moveTo(record uint64) error {
+	if r.whole.units != nil {
+		err := r.cursor.moveToUnit(r.whole, record)
+		r.set = r.cursor.set
+		return err
+	}
 	if record >= r.set.data.GetRecords() && r.addedRecord(record) == "" {
 		return fmt.Errorf("record %d: the data set has %d", record, r.set.data.GetRecords())
 	}
@@ -179,7 +194,8 @@ func (r *Reader) checkRange(record uint64) error {
 
 // file returns the values of fileColumns.
 func (r *Reader) file(record uint64) (values [3]string, err error) {
-	at, f := r.set.at, r.set.index.files.at(int(record))
+	at := r.set.at
+	f := r.set.fileAt(record)
 	var where string
 	if !r.set.IsRemote() {
 		if where = at.path(f); !r.unchecked {
@@ -202,10 +218,10 @@ func stemOf(name string) string {
 // Point returns the parameters of a record. A key that a JSON record lacks, or whose value is null, is absent.
 // Those of a file are path (absolute), file (File.Name) and stem (the base name without its last extension).
 func (r *Reader) Point(record uint64) (sharding.Point, error) {
-	s := r.set
-	if err := r.checkRange(record); err != nil {
+	if err := r.moveTo(record); err != nil {
 		return sharding.Point{}, err
 	}
+	s := r.set
 	if s.isFiles() {
 		v, err := r.file(record)
 		if err != nil {
@@ -299,7 +315,7 @@ func (r *Reader) AppendWrittenJSON(dst []byte, record uint64) ([]byte, error) {
 	if added := r.addedRecord(record); added != "" {
 		return append(dst, added...), nil
 	}
-	if err := r.checkRange(record); err != nil {
+	if err := r.moveTo(record); err != nil {
 		return dst, err
 	}
 	if r.set.isFiles() {
@@ -425,7 +441,7 @@ func (r *Reader) lineOf(record uint64) ([]byte, error) {
 	if r.set.grows {
 		return r.AppendJSON(nil, record)
 	}
-	if err := r.checkRange(record); err != nil {
+	if err := r.moveTo(record); err != nil {
 		return nil, err
 	}
 	if r.set.isFiles() {
@@ -505,14 +521,15 @@ func (r *Reader) describeByValue(record uint64) string {
 
 // Describe names a record for a message: "img/x.jpg", "d.csv:17". It may read the table.
 func (r *Reader) Describe(record uint64) string {
+	if err := r.moveTo(record); err != nil {
+		return fmt.Sprintf("record %d", record)
+	}
 	s := r.set
 	switch {
 	case r.addedRecord(record) != "":
 		return fmt.Sprintf("%.200s", r.addedRecord(record))
-	case record >= s.data.GetRecords():
-		return fmt.Sprintf("record %d", record)
 	case s.isFiles():
-		return s.at.label(s.index.files.at(int(record)))
+		return s.at.label(s.fileAt(record))
 	}
 	file := s.index.fileOf(record)
 	if t := s.index.tables[file]; s.index.dialects[t.dialect].Format == table.Parquet {

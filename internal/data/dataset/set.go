@@ -53,6 +53,12 @@ type Set struct {
 	sent *bundle.Reader
 	// cells is nil unless the map has Map.file_columns.
 	cells *cellFiles
+	// units is nil unless the data set has DataSet.units. gained are those that its job has got since the submit.
+	units  *unitTable
+	gained []*volleyv1.Unit
+	// Of the Set of one unit: the number of its first record, and as JSON its columns if the data set lacks some.
+	firstRecord  uint64
+	widerColumns []byte
 }
 
 // Open reads the index and the layout of a map with Map.data. It keeps blobs for the copies of a table,
@@ -70,7 +76,7 @@ func Open(ctx context.Context, spec *volleyv1.JobSpec, blobs Blobs) (*Set, error
 	if s.index, err = parseIndex(b, len(data.GetCopies())); err != nil {
 		return nil, err
 	}
-	if s.index.records() != data.GetRecords() {
+	if s.index.records() != data.GetRecords() && data.GetUnits() == nil {
 		return nil, fmt.Errorf("the data set has %d records, and its index %d", data.GetRecords(), s.index.records())
 	}
 	s.indexColumn = spec.GetSpace().GetMap().GetIndexColumn()
@@ -79,6 +85,9 @@ func Open(ctx context.Context, spec *volleyv1.JobSpec, blobs Blobs) (*Set, error
 		s.placedFrom = cmp.Or(spec.GetLayout().GetStartDir(), spec.GetSubmitDir())
 	}
 	if s.layout, err = ReadLayout(ctx, data, blobs); err != nil {
+		return nil, err
+	}
+	if s.units, err = readUnitTable(ctx, data, blobs, s.layout); err != nil {
 		return nil, err
 	}
 	s.cells, err = openCellFiles(ctx, spec, blobs)
@@ -204,6 +213,49 @@ func (s *Set) GrownTo(records uint64) *Set {
 	return &grown
 }
 
+// WithGainedUnits returns the set of a job that has so many tasks, and has gained these units: see state.Job.GainedUnits.
+func (s *Set) WithGainedUnits(gained []*volleyv1.Unit, tasks uint64) *Set {
+	if s.units == nil || (len(gained) == len(s.gained) && tasks == s.layout.Tasks()) {
+		return s
+	}
+	grown := *s
+	grown.gained = gained
+	grown.layout = s.units.layout.Extended(listGainedTasks(gained, s.data.GetTasks(), tasks))
+	return &grown
+}
+
+// HasUnits reports whether the data set has DataSet.units.
+func (s *Set) HasUnits() bool { return s.units != nil }
+
+// Units returns those with records, in their order; none unless the data set has DataSet.units.
+func (s *Set) Units() (planned, gained []*volleyv1.Unit) {
+	if s.units == nil {
+		return nil, nil
+	}
+	return s.units.list.GetUnits(), s.gained
+}
+
+// HoldUnits opens the units of some records, so that their Files are known until release is called. The records are
+// below DataSet.records.
+func (s *Set) HoldUnits(ctx context.Context, records []sharding.Run) (release func(), err error) {
+	return s.units.holdPlanned(ctx, s, records)
+}
+
+// HoldGainedUnit makes the records of a unit that the job has gained readable until release is called. They are read
+// from shard unless that is nil. release closes it, and so does an error.
+func (s *Set) HoldGainedUnit(ctx context.Context, u *volleyv1.Unit, shard *DownloadedShard) (release func(), err error) {
+	return s.units.hold(ctx, s, u, shard)
+}
+
+// UnreadShard returns the shard that a task has to read; nil if the task is not of UnitList.unread.
+func (s *Set) UnreadShard(task uint64) *volleyv1.Unit {
+	unread := s.units.list.GetUnread()
+	if task < s.data.GetTasks() || task-s.data.GetTasks() >= uint64(len(unread)) {
+		return nil
+	}
+	return unread[task-s.data.GetTasks()]
+}
+
 // SetRights makes the set read files in place with the rights of a user. It is called right after Open.
 func (s *Set) SetRights(r *filerights.Rights) { s.at.rights = r }
 
@@ -216,7 +268,7 @@ func (s *Set) IsRemote() bool { return s.isFiles() && s.at.bucketURL != "" || s.
 // NewReader returns a reader that works until ctx ends. It opens no file yet. In a compressed table it
 // can only read on or start again, so keep it for successive tasks.
 func (s *Set) NewReader(ctx context.Context) *Reader {
-	return &Reader{set: s, cursor: tableCursor{ctx: ctx, set: s, view: table.View{Columns: s.selectedNames}}}
+	return &Reader{set: s, whole: s, cursor: tableCursor{ctx: ctx, set: s, view: table.View{Columns: s.selectedNames}}}
 }
 
 // RecordsName is the name for a file that Reader.WriteRecords writes.
@@ -248,12 +300,22 @@ type File struct {
 	Size      int64
 }
 
-// File returns a record of a map over files; false for a table, or if there is no such record.
+// fileAt returns the file that is a record.
+func (s *Set) fileAt(record uint64) listedFile { return s.index.files.at(int(record - s.firstRecord)) }
+
+// File returns a record of a map over files; false for a table, or if there is no such record. In a set with units it is
+// empty unless its unit is held.
 func (s *Set) File(record uint64) (File, bool) {
-	if !s.isFiles() || record >= s.Records() {
+	if s.units != nil && s.isFiles() {
+		if unit := s.units.findHeld(record); unit != nil {
+			return unit.File(record)
+		}
+		return File{}, true
+	}
+	if !s.isFiles() || record >= s.data.GetRecords() {
 		return File{}, false
 	}
-	f := s.index.files.at(int(record))
+	f := s.fileAt(record)
 	if s.UsesCopies() {
 		return File{Name: f.name, URL: s.at.path(f), Size: f.size}, true
 	}

@@ -38,6 +38,8 @@ type location struct {
 	// inCopy, if set, returns the path of this machine's copy of a file.
 	inCopy func(path string) string
 	rights *filerights.Rights // see Set.SetRights
+	// download, if set, has the content of the only object.
+	download io.ReaderAt
 }
 
 // path returns the absolute path of a local file.
@@ -89,6 +91,9 @@ func (l location) check(f listedFile) error {
 
 // open opens a file or an object. Reading fails once it has changed, or ctx has ended.
 func (l location) open(ctx context.Context, f listedFile) (remote.ReaderAtCloser, error) {
+	if l.download != nil {
+		return borrowedFile{l.download}, nil
+	}
 	if l.bucketURL != "" {
 		return remote.OpenObject(ctx, l.object(f))
 	}
@@ -101,6 +106,11 @@ func (l location) open(ctx context.Context, f listedFile) (remote.ReaderAtCloser
 	}
 	return &unchangedFile{ctx: ctx, f: file, want: f}, nil
 }
+
+// borrowedFile is closed by its owner.
+type borrowedFile struct{ io.ReaderAt }
+
+func (borrowedFile) Close() error { return nil }
 
 // unchangedFile checks after each read that a file is as it was listed: a Reader may live for hours.
 type unchangedFile struct {

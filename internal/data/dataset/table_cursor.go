@@ -44,6 +44,16 @@ func (c *tableCursor) close() error {
 	return err
 }
 
+// moveToUnit makes set that of the unit of whole which has a record.
+func (c *tableCursor) moveToUnit(whole *Set, record uint64) error {
+	unit, err := whole.units.openUnitOf(c.ctx, whole, record, c.set)
+	if err == nil && unit != c.set {
+		_ = c.close() // opened for reading
+		c.set = unit
+	}
+	return err
+}
+
 // read returns a record, which must exist, as table.Reader.Next does.
 func (c *tableCursor) read(record uint64) ([]byte, error) {
 	if c.last != nil && record+1 == c.next {

@@ -204,7 +204,7 @@ func (s *tableScanner) scanTables(copies []copiedFile) error {
 	default:
 		for i := range s.found.n {
 			if err := s.withFile(i, copies, s.scanFile); err != nil {
-				return err
+				return nameFurtherDamage(s, copies, i, err)
 			}
 		}
 		return nil
@@ -226,8 +226,10 @@ func (s *tableScanner) isFirstParquet(copies []copiedFile) (isParquet bool) {
 
 // selectColumns leaves the data set those of Map.columns, and completes its schema.
 func (s *tableScanner) selectColumns() error {
+	s.sampleColumns = s.data.GetColumns()
 	if names := s.m.GetColumns(); len(names) > 0 {
-		if err := checkSelected(names, s.data.GetColumns()); err != nil && !s.data.GetOpenColumns() {
+		mayLackColumns := s.data.GetOpenColumns() || s.isUnit
+		if err := checkSelected(names, s.data.GetColumns()); err != nil && !mayLackColumns {
 			return err
 		}
 		s.data.Columns, s.data.OpenColumns = slices.Clone(names), false
@@ -390,8 +392,10 @@ func (s *tableScanner) withFile(i int, copies []copiedFile, use func(table.Sourc
 		defer func() { _ = content.Close() }() // opened for reading
 		src.Data = content
 	}
+	watched := &watchedReader{ReaderAt: src.Data}
+	src.Data = watched
 	if err := use(src, f, copied); err != nil {
-		return fileError(src.Name, err)
+		return watched.classifyError(fileError(src.Name, err))
 	}
 	return nil
 }

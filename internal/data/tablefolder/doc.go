@@ -50,6 +50,9 @@
 // names are of unknown records. Each round of a publisher first takes rows out, then writes the new receipts, and then
 // moves parts in (updateTable in publisher.go). A job that ends merges its files, and removes the runs that tell nothing more.
 //
+// The run of a job that is planned by unit lists its units, which say what the next submit need not read (planUnits in
+// units.go). With them, it is a run like any other.
+//
 // A submit pairs its records with those of each run (readHistory in history.go), and the coordinator decides which runs
 // count. A job that adds keeps the rows of all records whose keys it does not have (findStayingRows in key_set.go).
 // That reads the keys of the whole table, and holds 8 bytes for each of its own records. Each job that adds leaves a run,

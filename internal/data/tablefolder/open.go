@@ -98,6 +98,9 @@ func readTableState(ctx context.Context, o *Options) (*Opened, error) {
 		sortNewestFirst(runs)
 	}
 	l.manifest.update(l, runs)
+	if err := planUnits(ctx, o, l, runs); err != nil {
+		return nil, err
+	}
 	reusable, rowsWithoutFiles, err := l.listReusable(ctx, o)
 	if err != nil {
 		return nil, err

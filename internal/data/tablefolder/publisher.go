@@ -91,7 +91,7 @@ func NewPublisher(o PublisherOptions) *Publisher {
 func (p *Publisher) AddRows(m *volleyv1.FollowPartsResponse) error {
 	MergeRun(p.run.message, m.GetRun())
 	MergeRun(p.unwritten, m.GetRun())
-	if len(m.GetRun().GetSpec()) > 0 {
+	if len(m.GetRun().GetSpec())+len(m.GetRun().GetUnits()) > 0 {
 		p.run.decodeSpec()
 	}
 	if m.GetStartsOver() {

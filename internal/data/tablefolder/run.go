@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/inventory"
 	"github.com/volley-batch/volley/internal/data/rows"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -53,6 +54,7 @@ func MergeRun(run, update *volleyv1.TableRun) {
 		run.Receipts = nil
 		run.KeptReceipts = nil
 	}
+	run.Units = append(run.Units, update.GetUnits()...)
 	run.Receipts = append(run.Receipts, update.GetReceipts()...)
 	run.KeptReceipts = append(run.KeptReceipts, update.GetKeptReceipts()...)
 }
@@ -62,6 +64,9 @@ func (r *run) decodeSpec() {
 	spec := new(volleyv1.JobSpec)
 	if proto.Unmarshal(r.message.GetSpec(), spec) != nil {
 		return
+	}
+	if dataOf(spec).GetUnits() != nil {
+		spec = dataset.SpecWithUnits(spec, decodeUnits(r.message.GetUnits()))
 	}
 	data := dataOf(spec)
 	hasOtherSize := func(pieces []*volleyv1.IdentityPiece) bool { return countRecords(pieces) != data.GetRecords() }

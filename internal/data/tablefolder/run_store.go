@@ -37,6 +37,7 @@ func describeLastWriter(ctx context.Context, o *Options, l *listing, runs []*run
 	}
 	r.eachHeldReceipt(indexFiles(files), published.add)
 	r.message = published.toMessage(message)
+	r.message.Units = message.GetUnits()
 	if r.spec == nil {
 		return nil, nil //nolint:nilnil // see above
 	}
@@ -49,6 +50,8 @@ func storeRun(ctx context.Context, o *Options, r *run, update *volleyv1.TableRun
 		if err := storeIdentities(ctx, o, dataOf(r.spec)); err != nil {
 			return err
 		}
+	} else if err := storeGainedPieces(ctx, o, decodeUnits(update.GetUnits())); err != nil {
+		return err
 	}
 	return appendRunFile(ctx, o.To, r, update)
 }

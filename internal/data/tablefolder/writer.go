@@ -16,6 +16,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/destination"
 	"github.com/volley-batch/volley/internal/data/export"
 	"github.com/volley-batch/volley/internal/data/rowfiles"
@@ -57,7 +58,9 @@ type Options struct {
 	// The rest is for a table whose parts the tasks write. The functions are called concurrently.
 
 	// Spec is that of the job, for Open and Inspect. HasProgramOf compares it with the spec of a TableRun.
-	Spec         *volleyv1.JobSpec
+	Spec *volleyv1.JobSpec
+	// PlanUnits is set if the source is planned by unit. It returns Spec with the records that the job begins with.
+	PlanUnits    func(context.Context, dataset.TableNotes) (*volleyv1.JobSpec, error)
 	HasProgramOf func(described *volleyv1.JobSpec) bool
 	// FileFolders are those of the job, also for a Publisher.
 	FileFolders rowfiles.Folders

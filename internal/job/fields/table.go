@@ -250,6 +250,14 @@ var table = []message{
 		{"keys", 6, nobody, 0, ""},
 		{"cell_files", 10, both, 0, "map.files"},
 		{"has_web_cells", 10, both, 0, "map.files"},
+		{"units", 11, both, 0, "a large source that is planned by shard"},
+	}},
+	{"UnitPlan", []row{
+		{"list", 11, nobody, 0, ""},
+		{"blobs", 11, nobody, 0, ""},
+		{"unread", 11, nobody, 0, ""},
+		{"is_open", 11, nobody, 0, ""},
+		{"source_version", 11, nobody, 0, ""},
 	}},
 	{"IdentityPiece", []row{
 		{"digest", 7, nobody, 0, ""},
@@ -333,6 +341,7 @@ var table = []message{
 		{"late", 8, nobody, 0, ""},
 		{"why_empty", 8, nobody, 0, ""},
 		{"missing_folder", 9, nobody, 0, ""},
+		{"head", 11, both, 0, "map.head"},
 	}},
 	{"LateValues", []row{
 		{"steps", 8, nobody, 0, ""},

@@ -42,6 +42,7 @@ func newDeferredRecords(root *node, m *volleyv1.Map) *volleyv1.DeferredRecords {
 	head := tableHead(root.get("map"))
 	r := &volleyv1.DeferredRecords{
 		Format: m.GetFormat(), NoHeader: head.NoHeader, ColumnNames: head.Names, SkipLines: head.Skip, Sheet: sheetName(root.get("map")), ReadAt: time.Now().UnixMilli(),
+		Head: headOf(root.get("map")),
 	}
 	if n := root.get("map").get("partitions"); n != nil {
 		r.Partitions = new(n.b)
@@ -57,7 +58,7 @@ func buildOptions(spec *volleyv1.JobSpec, r *volleyv1.DeferredRecords) dataset.B
 		Head: table.Head{NoHeader: r.GetNoHeader(), Names: r.GetColumnNames(), Skip: r.GetSkipLines()}, Sheet: r.GetSheet(),
 		Partitions: r.GetPartitions(), NoPartitions: r != nil && r.Partitions != nil && !r.GetPartitions(),
 		HashValues: spec.GetResults().GetWrittenByTasks(), Keys: spec.GetResults().GetWrittenByTasks(),
-		Temporary: spec.GetSpace().GetMap().GetCopy(), JobDir: spec.GetSubmitDir(),
+		Temporary: spec.GetSpace().GetMap().GetCopy(), JobDir: spec.GetSubmitDir(), FirstRecords: r.GetHead(),
 	}
 	if dir := environment.DefaultCacheDir(); dir != "" {
 		o.CacheDir = filepath.Join(filepath.Dir(dir), "records")

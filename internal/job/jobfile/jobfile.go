@@ -102,6 +102,12 @@ type Options struct {
 	Remote bool
 	// IsClusterOld reports whether a coordinator, or all workers, lack format 9. Default: none does.
 	IsClusterOld func(context.Context) bool
+	// KnowsUnits reports whether the coordinator takes DataSet.units. It is nil unless the caller plans them: see
+	// dataset.Built.PlanUnits.
+	KnowsUnits func() bool
+	// SkipsDamagedFiles lets `onError: skip` leave out files of Parquet or tar that cannot be read. The caller then
+	// decides whether the run has succeeded.
+	SkipsDamagedFiles bool
 	// On is the value of --on.
 	On string
 	// FindSlurmPool returns the pool in which a job with that placement.pool will run, or nil if that is none of

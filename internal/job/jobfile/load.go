@@ -330,6 +330,7 @@ func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error
 	if m.GetPlacesFiles() && root.get("map").get("files") == nil {
 		addPlacedColumns(ctx, l.Spec, options)
 	}
+	chooseLargeSourceOptions(&options, l.Spec, l.o)
 	built, err := dataset.Build(ctx, l.dir, m, options)
 	if err != nil {
 		if ctx.Err() != nil {
@@ -338,6 +339,7 @@ func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error
 		addDataError(l.report, root, err)
 		return nil
 	}
+	keepRowsOfOtherRecords(l.report, root, l.Spec, built)
 	warnOfTable(l.report, root, "map.over", built.Warnings())
 	if !m.GetPlacesFiles() {
 		warnOfMissingFiles(l.report, root, built.MissingFiles)
@@ -362,6 +364,7 @@ func (l *loader) deferMap(ctx context.Context, root *node, m *volleyv1.Map) erro
 	records := newDeferredRecords(root, m)
 	l.Spec.Deferred = cmp.Or(l.Spec.Deferred, &volleyv1.Deferred{})
 	l.Spec.Deferred.Records, l.size = records, 1
+	keepRowsOfOtherRecords(l.report, root, l.Spec, nil)
 	late := l.report.late
 	records.Stored, records.MayBeEmpty = late != nil, late != nil && late.isScheduled
 	if root.get("map").get("over").get("job") != nil || len(late.placeholdersIn(m.GetOver())) > 0 || l.Spec.Deferred.GetProbe() != nil {

@@ -86,6 +86,11 @@ var mapFields = []field[*volleyv1.Map]{
 		read: func(d *decoder, n *node, path string, m *volleyv1.Map) { m.Columns = readColumnNames(d, n, path) },
 	},
 	{
+		key: "head", typ: "integer", def: "all", example: "head: 100",
+		doc:  "Only so many of the first records run, for a trial. A table keeps its other rows, and a later run reuses the results.",
+		read: func(d *decoder, n *node, path string, _ *volleyv1.Map) { d.integer(n, path, 1, math.MaxInt64) },
+	},
+	{
 		key: "key", typ: "name or list of names", def: "a file's or sample's name, or all cells", example: "key: [id]",
 		doc:  "With `results.writer: tasks`: the columns that name a record. A run that adds to a table replaces the rows of records with the same key. Changing it runs nothing again.",
 		read: readKeyColumns,

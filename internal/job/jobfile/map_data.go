@@ -39,9 +39,14 @@ func addDataError(r *report, root *node, err error) {
 		r.errorf(root.find("map.files").node, "map.files", "", "map.files: %v: name the folder, as in %s", e, filesOptionOf(root).spellFolder(e.Column, "."))
 		return
 	}
+	if e, ok := errors.AsType[*dataset.DamageError](err); ok && len(e.Files) > 1 {
+		r.errorf(at, path, "", "%s: %v", path, e)
+		return
+	}
 	if e, ok := errors.AsType[*table.Error](err); ok {
 		hint := e.Hint
-		if !hasMapFormat(root) && table.DetectFormat(at.text) == table.Auto { // it may be an image
+		isReadByEnding := root.get("map").get("typed") != nil && dataset.HasEndingOfTable(e.Name)
+		if !hasMapFormat(root) && table.DetectFormat(at.text) == table.Auto && !isReadByEnding { // it may be an image
 			hint = strings.TrimPrefix(hint+"; "+oneFileHint, "; ")
 		}
 		r.errorf(at, path, hint, "%s: %s", path, &table.Error{Name: e.Name, Line: e.Line, Msg: e.Msg})
@@ -52,6 +57,37 @@ func addDataError(r *report, root *node, err error) {
 		return
 	}
 	addShardingError(r, root, err, path, nil)
+}
+
+// chooseLargeSourceOptions says whether a source may be planned by unit, and whether its damaged files fail alone.
+func chooseLargeSourceOptions(options *dataset.BuildOptions, spec *volleyv1.JobSpec, o Options) {
+	isReadOnce := spec.GetDeferred() == nil && len(spec.GetDependsOn()) == 0
+	if !spec.GetResults().GetWrittenByTasks() || !isReadOnce {
+		return
+	}
+	options.SkipsDamaged = o.SkipsDamagedFiles && spec.GetSpace().GetMap().GetOnError() == volleyv1.OnError_ON_ERROR_SKIP
+	options.MayPlanUnits = o.KnowsUnits
+}
+
+// keepRowsOfOtherRecords makes a job add to its table if it has only some records of its source. built may be nil.
+func keepRowsOfOtherRecords(r *report, root *node, spec *volleyv1.JobSpec, built *dataset.Built) {
+	head := root.get("map").get("head")
+	switch table := spec.GetResults(); {
+	case table == nil:
+	case table.GetWrittenByTasks():
+		table.Adds = table.GetAdds() || head != nil || (built != nil && built.HasSkippedFiles)
+	case head != nil:
+		r.errorf(head, "map.head", "remove `results` for the trial", "map.head would drop the other rows of the table")
+	}
+}
+
+// headOf returns map.head; 0: there is none.
+func headOf(m *node) uint64 {
+	if n := m.get("head"); n != nil {
+		count, _ := n.int64() // mapFields has checked it
+		return uint64(max(count, 0))
+	}
+	return 0
 }
 
 // oneFileHint is for a job that may mean one file as its only record.

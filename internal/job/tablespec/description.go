@@ -36,6 +36,10 @@ func Describe(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
 			},
 		}}},
 	}
+	if data.GetUnits() != nil { // see TableRun.units
+		described.GetSpace().GetMap().Columns = m.GetColumns()
+		described.GetSpace().GetMap().GetData().Units = new(volleyv1.UnitPlan)
+	}
 	described.LoginEnv = spec.GetLoginEnv()
 	for _, v := range spec.GetEnv() {
 		described.Env = append(described.Env, &volleyv1.EnvVar{Name: v.GetName(), Value: digestTexts(spec, v.GetValue())})

@@ -121,6 +121,14 @@ var (
 		Remedy:      "to map over them, name them in the pattern",
 		Edition2027: Ignore,
 	})
+	// DamagedFile has the value count. It has no subject if it names several files.
+	DamagedFile = define(topicRecords, &Kind{
+		Name:     "damaged-file",
+		Severity: Critical,
+		Meaning: "A tar or Parquet file of the source is cut off or malformed. Its records are left out, and the rows that they already have stay. " +
+			"`map_batches` raises an error when the other records are done, unless it has `errors=\"skip\"` and the edition or a rule for this kind.",
+		Edition2027: Warn,
+	})
 	RecordFileUnreadable = define(topicRecords, &Kind{
 		Name:     "record-file-unreadable",
 		Severity: Warning,

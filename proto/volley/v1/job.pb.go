@@ -4572,7 +4572,11 @@ type DataSet struct {
 	// the submit has found them.
 	CellFiles []byte `protobuf:"bytes,1101,opt,name=cell_files,json=cellFiles,proto3" json:"cell_files,omitempty"`
 	// Some of those cells are HTTP URLs, which workers fetch under a limit.
-	HasWebCells   bool `protobuf:"varint,1102,opt,name=has_web_cells,json=hasWebCells,proto3" json:"has_web_cells,omitempty"`
+	HasWebCells bool `protobuf:"varint,1102,opt,name=has_web_cells,json=hasWebCells,proto3" json:"has_web_cells,omitempty"`
+	// The data set is planned by unit. `records` and `tasks` are then those that are
+	// known at the submit, `index` has only the first record, and the identities
+	// and keys are with the units.
+	Units         *UnitPlan `protobuf:"bytes,1290,opt,name=units,proto3" json:"units,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4726,6 +4730,95 @@ func (x *DataSet) GetHasWebCells() bool {
 	return false
 }
 
+func (x *DataSet) GetUnits() *UnitPlan {
+	if x != nil {
+		return x.Units
+	}
+	return nil
+}
+
+// UnitPlan describes a large source of a table by its units.
+type UnitPlan struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The blob with the UnitList.
+	List []byte `protobuf:"bytes,1,opt,name=list,proto3" json:"list,omitempty"`
+	// The blobs that its units name, except for pieces that the table has.
+	Blobs [][]byte `protobuf:"bytes,2,rep,name=blobs,proto3" json:"blobs,omitempty"`
+	// The length of UnitList.unread. The job has so many tasks beyond DataSet.tasks.
+	Unread uint64 `protobuf:"varint,3,opt,name=unread,proto3" json:"unread,omitempty"`
+	// The listing goes on, and AddUnits brings the rest. The table has no rows.
+	IsOpen bool `protobuf:"varint,4,opt,name=is_open,json=isOpen,proto3" json:"is_open,omitempty"`
+	// A hash of the names and versions of all that was listed, unless it is open.
+	SourceVersion uint64 `protobuf:"fixed64,5,opt,name=source_version,json=sourceVersion,proto3" json:"source_version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnitPlan) Reset() {
+	*x = UnitPlan{}
+	mi := &file_volley_v1_job_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnitPlan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnitPlan) ProtoMessage() {}
+
+func (x *UnitPlan) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnitPlan.ProtoReflect.Descriptor instead.
+func (*UnitPlan) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *UnitPlan) GetList() []byte {
+	if x != nil {
+		return x.List
+	}
+	return nil
+}
+
+func (x *UnitPlan) GetBlobs() [][]byte {
+	if x != nil {
+		return x.Blobs
+	}
+	return nil
+}
+
+func (x *UnitPlan) GetUnread() uint64 {
+	if x != nil {
+		return x.Unread
+	}
+	return 0
+}
+
+func (x *UnitPlan) GetIsOpen() bool {
+	if x != nil {
+		return x.IsOpen
+	}
+	return false
+}
+
+func (x *UnitPlan) GetSourceVersion() uint64 {
+	if x != nil {
+		return x.SourceVersion
+	}
+	return 0
+}
+
 // IdentityPiece is a blob with 12 bytes for each of some successive records: 8
 // of its identity and 4 of its size in bytes, little endian. Where a piece ends
 // depends on the records, so versions of a data set share most pieces.
@@ -4739,7 +4832,7 @@ type IdentityPiece struct {
 
 func (x *IdentityPiece) Reset() {
 	*x = IdentityPiece{}
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4751,7 +4844,7 @@ func (x *IdentityPiece) String() string {
 func (*IdentityPiece) ProtoMessage() {}
 
 func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4764,7 +4857,7 @@ func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityPiece.ProtoReflect.Descriptor instead.
 func (*IdentityPiece) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *IdentityPiece) GetDigest() []byte {
@@ -4796,7 +4889,7 @@ type EarlierRows struct {
 
 func (x *EarlierRows) Reset() {
 	*x = EarlierRows{}
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4808,7 +4901,7 @@ func (x *EarlierRows) String() string {
 func (*EarlierRows) ProtoMessage() {}
 
 func (x *EarlierRows) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4821,7 +4914,7 @@ func (x *EarlierRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierRows.ProtoReflect.Descriptor instead.
 func (*EarlierRows) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *EarlierRows) GetJob() uint64 {
@@ -4860,7 +4953,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4872,7 +4965,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4885,7 +4978,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Shard) GetBy() isShard_By {
@@ -4972,7 +5065,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4984,7 +5077,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4997,7 +5090,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Resources) GetCpuMilli() int64 {
@@ -5082,7 +5175,7 @@ type GpuRequest struct {
 
 func (x *GpuRequest) Reset() {
 	*x = GpuRequest{}
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5094,7 +5187,7 @@ func (x *GpuRequest) String() string {
 func (*GpuRequest) ProtoMessage() {}
 
 func (x *GpuRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5107,7 +5200,7 @@ func (x *GpuRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuRequest.ProtoReflect.Descriptor instead.
 func (*GpuRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GpuRequest) GetShareMilli() uint32 {
@@ -5166,7 +5259,7 @@ type Retry struct {
 
 func (x *Retry) Reset() {
 	*x = Retry{}
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5178,7 +5271,7 @@ func (x *Retry) String() string {
 func (*Retry) ProtoMessage() {}
 
 func (x *Retry) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5191,7 +5284,7 @@ func (x *Retry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retry.ProtoReflect.Descriptor instead.
 func (*Retry) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Retry) GetAttempts() int32 {
@@ -5228,7 +5321,7 @@ type Deadline struct {
 
 func (x *Deadline) Reset() {
 	*x = Deadline{}
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5240,7 +5333,7 @@ func (x *Deadline) String() string {
 func (*Deadline) ProtoMessage() {}
 
 func (x *Deadline) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5253,7 +5346,7 @@ func (x *Deadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deadline.ProtoReflect.Descriptor instead.
 func (*Deadline) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Deadline) GetAfterMs() int64 {
@@ -5284,7 +5377,7 @@ type MaxFailures struct {
 
 func (x *MaxFailures) Reset() {
 	*x = MaxFailures{}
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5296,7 +5389,7 @@ func (x *MaxFailures) String() string {
 func (*MaxFailures) ProtoMessage() {}
 
 func (x *MaxFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5309,7 +5402,7 @@ func (x *MaxFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaxFailures.ProtoReflect.Descriptor instead.
 func (*MaxFailures) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *MaxFailures) GetCount() uint64 {
@@ -5340,7 +5433,7 @@ type RetryRule struct {
 
 func (x *RetryRule) Reset() {
 	*x = RetryRule{}
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5352,7 +5445,7 @@ func (x *RetryRule) String() string {
 func (*RetryRule) ProtoMessage() {}
 
 func (x *RetryRule) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5365,7 +5458,7 @@ func (x *RetryRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRule.ProtoReflect.Descriptor instead.
 func (*RetryRule) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RetryRule) GetOnExitCode() string {
@@ -5411,7 +5504,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5423,7 +5516,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5436,7 +5529,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Dependency) GetJobId() string {
@@ -5483,7 +5576,7 @@ type Deferred struct {
 
 func (x *Deferred) Reset() {
 	*x = Deferred{}
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5495,7 +5588,7 @@ func (x *Deferred) String() string {
 func (*Deferred) ProtoMessage() {}
 
 func (x *Deferred) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5508,7 +5601,7 @@ func (x *Deferred) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deferred.ProtoReflect.Descriptor instead.
 func (*Deferred) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Deferred) GetReuse() bool {
@@ -5574,13 +5667,15 @@ type DeferredRecords struct {
 	// With it: the topmost folder of Map.over that does not exist, as an absolute
 	// path. The coordinator judges and clears it.
 	MissingFolder string `protobuf:"bytes,850,opt,name=missing_folder,json=missingFolder,proto3" json:"missing_folder,omitempty"`
+	// The map has only so many of the first records. 0: all.
+	Head          uint64 `protobuf:"varint,1290,opt,name=head,proto3" json:"head,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeferredRecords) Reset() {
 	*x = DeferredRecords{}
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5592,7 +5687,7 @@ func (x *DeferredRecords) String() string {
 func (*DeferredRecords) ProtoMessage() {}
 
 func (x *DeferredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[43]
+	mi := &file_volley_v1_job_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5605,7 +5700,7 @@ func (x *DeferredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeferredRecords.ProtoReflect.Descriptor instead.
 func (*DeferredRecords) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DeferredRecords) GetFormat() MapFormat {
@@ -5706,6 +5801,13 @@ func (x *DeferredRecords) GetMissingFolder() string {
 	return ""
 }
 
+func (x *DeferredRecords) GetHead() uint64 {
+	if x != nil {
+		return x.Head
+	}
+	return 0
+}
+
 // LateValues are the values of `{day}` and `{STEP.KEY}`.
 type LateValues struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -5719,7 +5821,7 @@ type LateValues struct {
 
 func (x *LateValues) Reset() {
 	*x = LateValues{}
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5731,7 +5833,7 @@ func (x *LateValues) String() string {
 func (*LateValues) ProtoMessage() {}
 
 func (x *LateValues) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[44]
+	mi := &file_volley_v1_job_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5744,7 +5846,7 @@ func (x *LateValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LateValues.ProtoReflect.Descriptor instead.
 func (*LateValues) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *LateValues) GetSteps() []string {
@@ -5791,7 +5893,7 @@ type Metric struct {
 
 func (x *Metric) Reset() {
 	*x = Metric{}
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5803,7 +5905,7 @@ func (x *Metric) String() string {
 func (*Metric) ProtoMessage() {}
 
 func (x *Metric) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[45]
+	mi := &file_volley_v1_job_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5816,7 +5918,7 @@ func (x *Metric) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metric.ProtoReflect.Descriptor instead.
 func (*Metric) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Metric) GetName() string {
@@ -5926,7 +6028,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5938,7 +6040,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[46]
+	mi := &file_volley_v1_job_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5951,7 +6053,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Input) GetPath() string {
@@ -6073,7 +6175,7 @@ type InputNode struct {
 
 func (x *InputNode) Reset() {
 	*x = InputNode{}
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6085,7 +6187,7 @@ func (x *InputNode) String() string {
 func (*InputNode) ProtoMessage() {}
 
 func (x *InputNode) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[47]
+	mi := &file_volley_v1_job_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6098,7 +6200,7 @@ func (x *InputNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputNode.ProtoReflect.Descriptor instead.
 func (*InputNode) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *InputNode) GetInputs() []*Input {
@@ -6129,7 +6231,7 @@ type Bundle struct {
 
 func (x *Bundle) Reset() {
 	*x = Bundle{}
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6141,7 +6243,7 @@ func (x *Bundle) String() string {
 func (*Bundle) ProtoMessage() {}
 
 func (x *Bundle) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[48]
+	mi := &file_volley_v1_job_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6154,7 +6256,7 @@ func (x *Bundle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bundle.ProtoReflect.Descriptor instead.
 func (*Bundle) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Bundle) GetIndex() []byte {
@@ -6187,7 +6289,7 @@ type BundleIndex struct {
 
 func (x *BundleIndex) Reset() {
 	*x = BundleIndex{}
-	mi := &file_volley_v1_job_proto_msgTypes[49]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6199,7 +6301,7 @@ func (x *BundleIndex) String() string {
 func (*BundleIndex) ProtoMessage() {}
 
 func (x *BundleIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[49]
+	mi := &file_volley_v1_job_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6212,7 +6314,7 @@ func (x *BundleIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BundleIndex.ProtoReflect.Descriptor instead.
 func (*BundleIndex) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *BundleIndex) GetRoot() []byte {
@@ -6263,7 +6365,7 @@ type ProjectLayout struct {
 
 func (x *ProjectLayout) Reset() {
 	*x = ProjectLayout{}
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6275,7 +6377,7 @@ func (x *ProjectLayout) String() string {
 func (*ProjectLayout) ProtoMessage() {}
 
 func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[50]
+	mi := &file_volley_v1_job_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6288,7 +6390,7 @@ func (x *ProjectLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectLayout.ProtoReflect.Descriptor instead.
 func (*ProjectLayout) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ProjectLayout) GetStartDir() string {
@@ -6333,7 +6435,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6345,7 +6447,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[51]
+	mi := &file_volley_v1_job_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6358,7 +6460,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Counts) GetSubmitted() uint64 {
@@ -6435,7 +6537,7 @@ type Successor struct {
 
 func (x *Successor) Reset() {
 	*x = Successor{}
-	mi := &file_volley_v1_job_proto_msgTypes[52]
+	mi := &file_volley_v1_job_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6447,7 +6549,7 @@ func (x *Successor) String() string {
 func (*Successor) ProtoMessage() {}
 
 func (x *Successor) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[52]
+	mi := &file_volley_v1_job_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6460,7 +6562,7 @@ func (x *Successor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Successor.ProtoReflect.Descriptor instead.
 func (*Successor) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Successor) GetJobId() string {
@@ -6616,7 +6718,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_volley_v1_job_proto_msgTypes[53]
+	mi := &file_volley_v1_job_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6628,7 +6730,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[53]
+	mi := &file_volley_v1_job_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6641,7 +6743,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{53}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Job) GetId() string {
@@ -7101,7 +7203,7 @@ type RecordCounts struct {
 
 func (x *RecordCounts) Reset() {
 	*x = RecordCounts{}
-	mi := &file_volley_v1_job_proto_msgTypes[54]
+	mi := &file_volley_v1_job_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7113,7 +7215,7 @@ func (x *RecordCounts) String() string {
 func (*RecordCounts) ProtoMessage() {}
 
 func (x *RecordCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[54]
+	mi := &file_volley_v1_job_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7126,7 +7228,7 @@ func (x *RecordCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordCounts.ProtoReflect.Descriptor instead.
 func (*RecordCounts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{54}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RecordCounts) GetTotal() uint64 {
@@ -7201,7 +7303,7 @@ type Money struct {
 
 func (x *Money) Reset() {
 	*x = Money{}
-	mi := &file_volley_v1_job_proto_msgTypes[55]
+	mi := &file_volley_v1_job_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7213,7 +7315,7 @@ func (x *Money) String() string {
 func (*Money) ProtoMessage() {}
 
 func (x *Money) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[55]
+	mi := &file_volley_v1_job_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7226,7 +7328,7 @@ func (x *Money) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Money.ProtoReflect.Descriptor instead.
 func (*Money) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{55}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Money) GetTotal() float64 {
@@ -7285,7 +7387,7 @@ type Interruptions struct {
 
 func (x *Interruptions) Reset() {
 	*x = Interruptions{}
-	mi := &file_volley_v1_job_proto_msgTypes[56]
+	mi := &file_volley_v1_job_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7297,7 +7399,7 @@ func (x *Interruptions) String() string {
 func (*Interruptions) ProtoMessage() {}
 
 func (x *Interruptions) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[56]
+	mi := &file_volley_v1_job_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7310,7 +7412,7 @@ func (x *Interruptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interruptions.ProtoReflect.Descriptor instead.
 func (*Interruptions) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{56}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Interruptions) GetCount() uint64 {
@@ -7353,7 +7455,7 @@ type Best struct {
 
 func (x *Best) Reset() {
 	*x = Best{}
-	mi := &file_volley_v1_job_proto_msgTypes[57]
+	mi := &file_volley_v1_job_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7365,7 +7467,7 @@ func (x *Best) String() string {
 func (*Best) ProtoMessage() {}
 
 func (x *Best) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[57]
+	mi := &file_volley_v1_job_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7378,7 +7480,7 @@ func (x *Best) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Best.ProtoReflect.Descriptor instead.
 func (*Best) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{57}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Best) GetIndex() uint64 {
@@ -7439,7 +7541,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_volley_v1_job_proto_msgTypes[58]
+	mi := &file_volley_v1_job_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7451,7 +7553,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[58]
+	mi := &file_volley_v1_job_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7464,7 +7566,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{58}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Attempt) GetAttempt() uint32 {
@@ -7608,7 +7710,7 @@ type GpuUsage struct {
 
 func (x *GpuUsage) Reset() {
 	*x = GpuUsage{}
-	mi := &file_volley_v1_job_proto_msgTypes[59]
+	mi := &file_volley_v1_job_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7620,7 +7722,7 @@ func (x *GpuUsage) String() string {
 func (*GpuUsage) ProtoMessage() {}
 
 func (x *GpuUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[59]
+	mi := &file_volley_v1_job_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7633,7 +7735,7 @@ func (x *GpuUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuUsage.ProtoReflect.Descriptor instead.
 func (*GpuUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{59}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *GpuUsage) GetDevices() []string {
@@ -7778,7 +7880,7 @@ type Child struct {
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_volley_v1_job_proto_msgTypes[60]
+	mi := &file_volley_v1_job_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7790,7 +7892,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[60]
+	mi := &file_volley_v1_job_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7803,7 +7905,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{60}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Child) GetIndex() uint64 {
@@ -7988,7 +8090,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_volley_v1_job_proto_msgTypes[61]
+	mi := &file_volley_v1_job_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8000,7 +8102,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[61]
+	mi := &file_volley_v1_job_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8013,7 +8115,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{61}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Saved) GetNumber() uint64 {
@@ -8055,7 +8157,7 @@ type Saving struct {
 
 func (x *Saving) Reset() {
 	*x = Saving{}
-	mi := &file_volley_v1_job_proto_msgTypes[62]
+	mi := &file_volley_v1_job_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8067,7 +8169,7 @@ func (x *Saving) String() string {
 func (*Saving) ProtoMessage() {}
 
 func (x *Saving) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[62]
+	mi := &file_volley_v1_job_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8080,7 +8182,7 @@ func (x *Saving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saving.ProtoReflect.Descriptor instead.
 func (*Saving) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{62}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Saving) GetSavedAt() int64 {
@@ -8126,7 +8228,7 @@ type Overrides struct {
 
 func (x *Overrides) Reset() {
 	*x = Overrides{}
-	mi := &file_volley_v1_job_proto_msgTypes[63]
+	mi := &file_volley_v1_job_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8138,7 +8240,7 @@ func (x *Overrides) String() string {
 func (*Overrides) ProtoMessage() {}
 
 func (x *Overrides) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[63]
+	mi := &file_volley_v1_job_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8151,7 +8253,7 @@ func (x *Overrides) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overrides.ProtoReflect.Descriptor instead.
 func (*Overrides) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{63}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Overrides) GetParams() []string {
@@ -8200,7 +8302,7 @@ type RunLink struct {
 
 func (x *RunLink) Reset() {
 	*x = RunLink{}
-	mi := &file_volley_v1_job_proto_msgTypes[64]
+	mi := &file_volley_v1_job_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8212,7 +8314,7 @@ func (x *RunLink) String() string {
 func (*RunLink) ProtoMessage() {}
 
 func (x *RunLink) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[64]
+	mi := &file_volley_v1_job_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8225,7 +8327,7 @@ func (x *RunLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunLink.ProtoReflect.Descriptor instead.
 func (*RunLink) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{64}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RunLink) GetAttemptOf() *Firing {
@@ -8273,7 +8375,7 @@ type BundleIndex_File struct {
 
 func (x *BundleIndex_File) Reset() {
 	*x = BundleIndex_File{}
-	mi := &file_volley_v1_job_proto_msgTypes[65]
+	mi := &file_volley_v1_job_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8285,7 +8387,7 @@ func (x *BundleIndex_File) String() string {
 func (*BundleIndex_File) ProtoMessage() {}
 
 func (x *BundleIndex_File) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[65]
+	mi := &file_volley_v1_job_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8298,7 +8400,7 @@ func (x *BundleIndex_File) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BundleIndex_File.ProtoReflect.Descriptor instead.
 func (*BundleIndex_File) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{49, 0}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{50, 0}
 }
 
 func (x *BundleIndex_File) GetPath() []byte {
@@ -8354,7 +8456,7 @@ type BundleIndex_Chunk struct {
 
 func (x *BundleIndex_Chunk) Reset() {
 	*x = BundleIndex_Chunk{}
-	mi := &file_volley_v1_job_proto_msgTypes[66]
+	mi := &file_volley_v1_job_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8366,7 +8468,7 @@ func (x *BundleIndex_Chunk) String() string {
 func (*BundleIndex_Chunk) ProtoMessage() {}
 
 func (x *BundleIndex_Chunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[66]
+	mi := &file_volley_v1_job_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8379,7 +8481,7 @@ func (x *BundleIndex_Chunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BundleIndex_Chunk.ProtoReflect.Descriptor instead.
 func (*BundleIndex_Chunk) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{49, 1}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{50, 1}
 }
 
 func (x *BundleIndex_Chunk) GetDigest() []byte {
@@ -8783,7 +8885,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"R\vindexColumn\x12(\n" +
 	"\ffile_folders\x18\xcf\b \x03(\tB\x04\x80\xd3\x18\n" +
 	"R\vfileFoldersB\v\n" +
-	"\t_each_day\"\xd6\x05\n" +
+	"\t_each_day\"\x88\x06\n" +
 	"\aDataSet\x12\x1e\n" +
 	"\arecords\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\arecords\x12\x1a\n" +
 	"\x05index\x18\x02 \x01(\fB\x04\x80\xd3\x18\aR\x05index\x12>\n" +
@@ -8808,7 +8910,15 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"cell_files\x18\xcd\b \x01(\fB\x04\x80\xd3\x18\n" +
 	"R\tcellFiles\x12)\n" +
 	"\rhas_web_cells\x18\xce\b \x01(\bB\x04\x80\xd3\x18\n" +
-	"R\vhasWebCells\"M\n" +
+	"R\vhasWebCells\x120\n" +
+	"\x05units\x18\x8a\n" +
+	" \x01(\v2\x13.volley.v1.UnitPlanB\x04\x80\xd3\x18\vR\x05units\"\xaa\x01\n" +
+	"\bUnitPlan\x12\x18\n" +
+	"\x04list\x18\x01 \x01(\fB\x04\x80\xd3\x18\vR\x04list\x12\x1a\n" +
+	"\x05blobs\x18\x02 \x03(\fB\x04\x80\xd3\x18\vR\x05blobs\x12\x1c\n" +
+	"\x06unread\x18\x03 \x01(\x04B\x04\x80\xd3\x18\vR\x06unread\x12\x1d\n" +
+	"\ais_open\x18\x04 \x01(\bB\x04\x80\xd3\x18\vR\x06isOpen\x12+\n" +
+	"\x0esource_version\x18\x05 \x01(\x06B\x04\x80\xd3\x18\vR\rsourceVersion\"M\n" +
 	"\rIdentityPiece\x12\x1c\n" +
 	"\x06digest\x18\x01 \x01(\fB\x04\x80\xd3\x18\aR\x06digest\x12\x1e\n" +
 	"\arecords\x18\x02 \x01(\rB\x04\x80\xd3\x18\aR\arecords\"i\n" +
@@ -8873,7 +8983,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05probe\x18\xe4\x05 \x01(\v2\x14.volley.v1.NodeProbeB\x04\x80\xd3\x18\tR\x05probe\x12&\n" +
 	"\vbest_points\x18\xfc\a \x01(\x04B\x04\x80\xd3\x18\n" +
 	"R\n" +
-	"bestPoints\"\xcd\x04\n" +
+	"bestPoints\"\xe8\x04\n" +
 	"\x0fDeferredRecords\x122\n" +
 	"\x06format\x18\x01 \x01(\x0e2\x14.volley.v1.MapFormatB\x04\x80\xd3\x18\bR\x06format\x12!\n" +
 	"\tno_header\x18\x02 \x01(\bB\x04\x80\xd3\x18\bR\bnoHeader\x12'\n" +
@@ -8893,7 +9003,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"mayBeEmpty\x120\n" +
 	"\x04late\x18\xc0\x01 \x01(\v2\x15.volley.v1.LateValuesB\x04\x80\xd3\x18\bR\x04late\x12\"\n" +
 	"\twhy_empty\x18\xc1\x01 \x01(\tB\x04\x80\xd3\x18\bR\bwhyEmpty\x12,\n" +
-	"\x0emissing_folder\x18\xd2\x06 \x01(\tB\x04\x80\xd3\x18\tR\rmissingFolderB\r\n" +
+	"\x0emissing_folder\x18\xd2\x06 \x01(\tB\x04\x80\xd3\x18\tR\rmissingFolder\x12\x19\n" +
+	"\x04head\x18\x8a\n" +
+	" \x01(\x04B\x04\x80\xd3\x18\vR\x04headB\r\n" +
 	"\v_partitions\"X\n" +
 	"\n" +
 	"LateValues\x12\x1a\n" +
@@ -9262,7 +9374,7 @@ func file_volley_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
+var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
 var file_volley_v1_job_proto_goTypes = []any{
 	(JobState)(0),             // 0: volley.v1.JobState
 	(PlacementStrategy)(0),    // 1: volley.v1.PlacementStrategy
@@ -9307,131 +9419,132 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*IntRange)(nil),          // 40: volley.v1.IntRange
 	(*Map)(nil),               // 41: volley.v1.Map
 	(*DataSet)(nil),           // 42: volley.v1.DataSet
-	(*IdentityPiece)(nil),     // 43: volley.v1.IdentityPiece
-	(*EarlierRows)(nil),       // 44: volley.v1.EarlierRows
-	(*Shard)(nil),             // 45: volley.v1.Shard
-	(*Resources)(nil),         // 46: volley.v1.Resources
-	(*GpuRequest)(nil),        // 47: volley.v1.GpuRequest
-	(*Retry)(nil),             // 48: volley.v1.Retry
-	(*Deadline)(nil),          // 49: volley.v1.Deadline
-	(*MaxFailures)(nil),       // 50: volley.v1.MaxFailures
-	(*RetryRule)(nil),         // 51: volley.v1.RetryRule
-	(*Dependency)(nil),        // 52: volley.v1.Dependency
-	(*Deferred)(nil),          // 53: volley.v1.Deferred
-	(*DeferredRecords)(nil),   // 54: volley.v1.DeferredRecords
-	(*LateValues)(nil),        // 55: volley.v1.LateValues
-	(*Metric)(nil),            // 56: volley.v1.Metric
-	(*Input)(nil),             // 57: volley.v1.Input
-	(*InputNode)(nil),         // 58: volley.v1.InputNode
-	(*Bundle)(nil),            // 59: volley.v1.Bundle
-	(*BundleIndex)(nil),       // 60: volley.v1.BundleIndex
-	(*ProjectLayout)(nil),     // 61: volley.v1.ProjectLayout
-	(*Counts)(nil),            // 62: volley.v1.Counts
-	(*Successor)(nil),         // 63: volley.v1.Successor
-	(*Job)(nil),               // 64: volley.v1.Job
-	(*RecordCounts)(nil),      // 65: volley.v1.RecordCounts
-	(*Money)(nil),             // 66: volley.v1.Money
-	(*Interruptions)(nil),     // 67: volley.v1.Interruptions
-	(*Best)(nil),              // 68: volley.v1.Best
-	(*Attempt)(nil),           // 69: volley.v1.Attempt
-	(*GpuUsage)(nil),          // 70: volley.v1.GpuUsage
-	(*Child)(nil),             // 71: volley.v1.Child
-	(*Saved)(nil),             // 72: volley.v1.Saved
-	(*Saving)(nil),            // 73: volley.v1.Saving
-	(*Overrides)(nil),         // 74: volley.v1.Overrides
-	(*RunLink)(nil),           // 75: volley.v1.RunLink
-	(*BundleIndex_File)(nil),  // 76: volley.v1.BundleIndex.File
-	(*BundleIndex_Chunk)(nil), // 77: volley.v1.BundleIndex.Chunk
-	(*Budget)(nil),            // 78: volley.v1.Budget
-	(*ResultTable)(nil),       // 79: volley.v1.ResultTable
-	(*Companion)(nil),         // 80: volley.v1.Companion
-	(*Sbatch)(nil),            // 81: volley.v1.Sbatch
-	(*JobInputs)(nil),         // 82: volley.v1.JobInputs
-	(*Outputs)(nil),           // 83: volley.v1.Outputs
-	(*LimitUse)(nil),          // 84: volley.v1.LimitUse
-	(*Container)(nil),         // 85: volley.v1.Container
-	(*Environment)(nil),       // 86: volley.v1.Environment
-	(*SourceRecord)(nil),      // 87: volley.v1.SourceRecord
-	(*Tag)(nil),               // 88: volley.v1.Tag
-	(*Provenance)(nil),        // 89: volley.v1.Provenance
-	(*StopRule)(nil),          // 90: volley.v1.StopRule
-	(*Firing)(nil),            // 91: volley.v1.Firing
-	(*Notify)(nil),            // 92: volley.v1.Notify
-	(*NamedJob)(nil),          // 93: volley.v1.NamedJob
-	(*Finding)(nil),           // 94: volley.v1.Finding
-	(*WarningRules)(nil),      // 95: volley.v1.WarningRules
-	(*BatchScript)(nil),       // 96: volley.v1.BatchScript
-	(*BusinessCalendar)(nil),  // 97: volley.v1.BusinessCalendar
-	(*Submitter)(nil),         // 98: volley.v1.Submitter
-	(*Grow)(nil),              // 99: volley.v1.Grow
-	(*NodeProbe)(nil),         // 100: volley.v1.NodeProbe
-	(Score)(0),                // 101: volley.v1.Score
-	(InputRole)(0),            // 102: volley.v1.InputRole
-	(*Cause)(nil),             // 103: volley.v1.Cause
-	(*WorkSummary)(nil),       // 104: volley.v1.WorkSummary
-	(*StageTimes)(nil),        // 105: volley.v1.StageTimes
-	(*TaskWarning)(nil),       // 106: volley.v1.TaskWarning
-	(*JobBill)(nil),           // 107: volley.v1.JobBill
-	(*ImageWait)(nil),         // 108: volley.v1.ImageWait
-	(*Wait)(nil),              // 109: volley.v1.Wait
-	(*Silence)(nil),           // 110: volley.v1.Silence
-	(*OutputFile)(nil),        // 111: volley.v1.OutputFile
-	(*ScoreGroup)(nil),        // 112: volley.v1.ScoreGroup
-	(*ScoreStep)(nil),         // 113: volley.v1.ScoreStep
-	(*EarlyStop)(nil),         // 114: volley.v1.EarlyStop
-	(*PartRows)(nil),          // 115: volley.v1.PartRows
+	(*UnitPlan)(nil),          // 43: volley.v1.UnitPlan
+	(*IdentityPiece)(nil),     // 44: volley.v1.IdentityPiece
+	(*EarlierRows)(nil),       // 45: volley.v1.EarlierRows
+	(*Shard)(nil),             // 46: volley.v1.Shard
+	(*Resources)(nil),         // 47: volley.v1.Resources
+	(*GpuRequest)(nil),        // 48: volley.v1.GpuRequest
+	(*Retry)(nil),             // 49: volley.v1.Retry
+	(*Deadline)(nil),          // 50: volley.v1.Deadline
+	(*MaxFailures)(nil),       // 51: volley.v1.MaxFailures
+	(*RetryRule)(nil),         // 52: volley.v1.RetryRule
+	(*Dependency)(nil),        // 53: volley.v1.Dependency
+	(*Deferred)(nil),          // 54: volley.v1.Deferred
+	(*DeferredRecords)(nil),   // 55: volley.v1.DeferredRecords
+	(*LateValues)(nil),        // 56: volley.v1.LateValues
+	(*Metric)(nil),            // 57: volley.v1.Metric
+	(*Input)(nil),             // 58: volley.v1.Input
+	(*InputNode)(nil),         // 59: volley.v1.InputNode
+	(*Bundle)(nil),            // 60: volley.v1.Bundle
+	(*BundleIndex)(nil),       // 61: volley.v1.BundleIndex
+	(*ProjectLayout)(nil),     // 62: volley.v1.ProjectLayout
+	(*Counts)(nil),            // 63: volley.v1.Counts
+	(*Successor)(nil),         // 64: volley.v1.Successor
+	(*Job)(nil),               // 65: volley.v1.Job
+	(*RecordCounts)(nil),      // 66: volley.v1.RecordCounts
+	(*Money)(nil),             // 67: volley.v1.Money
+	(*Interruptions)(nil),     // 68: volley.v1.Interruptions
+	(*Best)(nil),              // 69: volley.v1.Best
+	(*Attempt)(nil),           // 70: volley.v1.Attempt
+	(*GpuUsage)(nil),          // 71: volley.v1.GpuUsage
+	(*Child)(nil),             // 72: volley.v1.Child
+	(*Saved)(nil),             // 73: volley.v1.Saved
+	(*Saving)(nil),            // 74: volley.v1.Saving
+	(*Overrides)(nil),         // 75: volley.v1.Overrides
+	(*RunLink)(nil),           // 76: volley.v1.RunLink
+	(*BundleIndex_File)(nil),  // 77: volley.v1.BundleIndex.File
+	(*BundleIndex_Chunk)(nil), // 78: volley.v1.BundleIndex.Chunk
+	(*Budget)(nil),            // 79: volley.v1.Budget
+	(*ResultTable)(nil),       // 80: volley.v1.ResultTable
+	(*Companion)(nil),         // 81: volley.v1.Companion
+	(*Sbatch)(nil),            // 82: volley.v1.Sbatch
+	(*JobInputs)(nil),         // 83: volley.v1.JobInputs
+	(*Outputs)(nil),           // 84: volley.v1.Outputs
+	(*LimitUse)(nil),          // 85: volley.v1.LimitUse
+	(*Container)(nil),         // 86: volley.v1.Container
+	(*Environment)(nil),       // 87: volley.v1.Environment
+	(*SourceRecord)(nil),      // 88: volley.v1.SourceRecord
+	(*Tag)(nil),               // 89: volley.v1.Tag
+	(*Provenance)(nil),        // 90: volley.v1.Provenance
+	(*StopRule)(nil),          // 91: volley.v1.StopRule
+	(*Firing)(nil),            // 92: volley.v1.Firing
+	(*Notify)(nil),            // 93: volley.v1.Notify
+	(*NamedJob)(nil),          // 94: volley.v1.NamedJob
+	(*Finding)(nil),           // 95: volley.v1.Finding
+	(*WarningRules)(nil),      // 96: volley.v1.WarningRules
+	(*BatchScript)(nil),       // 97: volley.v1.BatchScript
+	(*BusinessCalendar)(nil),  // 98: volley.v1.BusinessCalendar
+	(*Submitter)(nil),         // 99: volley.v1.Submitter
+	(*Grow)(nil),              // 100: volley.v1.Grow
+	(*NodeProbe)(nil),         // 101: volley.v1.NodeProbe
+	(Score)(0),                // 102: volley.v1.Score
+	(InputRole)(0),            // 103: volley.v1.InputRole
+	(*Cause)(nil),             // 104: volley.v1.Cause
+	(*WorkSummary)(nil),       // 105: volley.v1.WorkSummary
+	(*StageTimes)(nil),        // 106: volley.v1.StageTimes
+	(*TaskWarning)(nil),       // 107: volley.v1.TaskWarning
+	(*JobBill)(nil),           // 108: volley.v1.JobBill
+	(*ImageWait)(nil),         // 109: volley.v1.ImageWait
+	(*Wait)(nil),              // 110: volley.v1.Wait
+	(*Silence)(nil),           // 111: volley.v1.Silence
+	(*OutputFile)(nil),        // 112: volley.v1.OutputFile
+	(*ScoreGroup)(nil),        // 113: volley.v1.ScoreGroup
+	(*ScoreStep)(nil),         // 114: volley.v1.ScoreStep
+	(*EarlyStop)(nil),         // 115: volley.v1.EarlyStop
+	(*PartRows)(nil),          // 116: volley.v1.PartRows
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	29,  // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
 	31,  // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
-	46,  // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
-	48,  // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
-	50,  // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
-	78,  // 5: volley.v1.JobSpec.budget:type_name -> volley.v1.Budget
-	52,  // 6: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
-	53,  // 7: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
-	56,  // 8: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
-	79,  // 9: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
-	80,  // 10: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
-	81,  // 11: volley.v1.JobSpec.sbatch:type_name -> volley.v1.Sbatch
-	61,  // 12: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
-	57,  // 13: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	82,  // 14: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
-	83,  // 15: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
+	47,  // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
+	49,  // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
+	51,  // 4: volley.v1.JobSpec.max_failures:type_name -> volley.v1.MaxFailures
+	79,  // 5: volley.v1.JobSpec.budget:type_name -> volley.v1.Budget
+	53,  // 6: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
+	54,  // 7: volley.v1.JobSpec.deferred:type_name -> volley.v1.Deferred
+	57,  // 8: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
+	80,  // 9: volley.v1.JobSpec.results:type_name -> volley.v1.ResultTable
+	81,  // 10: volley.v1.JobSpec.companion:type_name -> volley.v1.Companion
+	82,  // 11: volley.v1.JobSpec.sbatch:type_name -> volley.v1.Sbatch
+	62,  // 12: volley.v1.JobSpec.layout:type_name -> volley.v1.ProjectLayout
+	58,  // 13: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
+	83,  // 14: volley.v1.JobSpec.job_inputs:type_name -> volley.v1.JobInputs
+	84,  // 15: volley.v1.JobSpec.outputs:type_name -> volley.v1.Outputs
 	30,  // 16: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
 	24,  // 17: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
 	25,  // 18: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
 	26,  // 19: volley.v1.JobSpec.sweep_point:type_name -> volley.v1.SweepPoint
-	49,  // 20: volley.v1.JobSpec.deadline:type_name -> volley.v1.Deadline
-	84,  // 21: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	50,  // 20: volley.v1.JobSpec.deadline:type_name -> volley.v1.Deadline
+	85,  // 21: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
 	13,  // 22: volley.v1.JobSpec.start_rate:type_name -> volley.v1.StartRate
 	28,  // 23: volley.v1.JobSpec.proxy:type_name -> volley.v1.ProxiedHost
 	22,  // 24: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
 	20,  // 25: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
 	21,  // 26: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	85,  // 27: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	86,  // 28: volley.v1.JobSpec.environment:type_name -> volley.v1.Environment
-	87,  // 29: volley.v1.JobSpec.source_record:type_name -> volley.v1.SourceRecord
+	86,  // 27: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	87,  // 28: volley.v1.JobSpec.environment:type_name -> volley.v1.Environment
+	88,  // 29: volley.v1.JobSpec.source_record:type_name -> volley.v1.SourceRecord
 	17,  // 30: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
-	88,  // 31: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	89,  // 31: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
 	18,  // 32: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	89,  // 33: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
-	90,  // 34: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
-	59,  // 35: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
+	90,  // 33: volley.v1.JobSpec.provenance:type_name -> volley.v1.Provenance
+	91,  // 34: volley.v1.JobSpec.stop:type_name -> volley.v1.StopRule
+	60,  // 35: volley.v1.JobSpec.bundles:type_name -> volley.v1.Bundle
 	14,  // 36: volley.v1.JobSpec.flow:type_name -> volley.v1.Flow
 	16,  // 37: volley.v1.JobSpec.step_of:type_name -> volley.v1.StepOf
-	74,  // 38: volley.v1.JobSpec.overrides:type_name -> volley.v1.Overrides
-	75,  // 39: volley.v1.JobSpec.run_link:type_name -> volley.v1.RunLink
-	91,  // 40: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
-	92,  // 41: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
-	93,  // 42: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
-	94,  // 43: volley.v1.JobSpec.findings:type_name -> volley.v1.Finding
-	95,  // 44: volley.v1.JobSpec.warning_rules:type_name -> volley.v1.WarningRules
-	96,  // 45: volley.v1.JobSpec.batch_script:type_name -> volley.v1.BatchScript
+	75,  // 38: volley.v1.JobSpec.overrides:type_name -> volley.v1.Overrides
+	76,  // 39: volley.v1.JobSpec.run_link:type_name -> volley.v1.RunLink
+	92,  // 40: volley.v1.JobSpec.firing:type_name -> volley.v1.Firing
+	93,  // 41: volley.v1.JobSpec.notify:type_name -> volley.v1.Notify
+	94,  // 42: volley.v1.JobSpec.named_jobs:type_name -> volley.v1.NamedJob
+	95,  // 43: volley.v1.JobSpec.findings:type_name -> volley.v1.Finding
+	96,  // 44: volley.v1.JobSpec.warning_rules:type_name -> volley.v1.WarningRules
+	97,  // 45: volley.v1.JobSpec.batch_script:type_name -> volley.v1.BatchScript
 	12,  // 46: volley.v1.JobSpec.array_indexes:type_name -> volley.v1.IndexRange
 	15,  // 47: volley.v1.Flow.steps:type_name -> volley.v1.FlowStep
-	97,  // 48: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
-	98,  // 49: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
+	98,  // 48: volley.v1.Flow.calendar:type_name -> volley.v1.BusinessCalendar
+	99,  // 49: volley.v1.Flow.submitter:type_name -> volley.v1.Submitter
 	11,  // 50: volley.v1.FlowStep.spec:type_name -> volley.v1.JobSpec
 	30,  // 51: volley.v1.Origin.parameters:type_name -> volley.v1.Label
 	30,  // 52: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
@@ -9443,7 +9556,7 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	27,  // 58: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
 	32,  // 59: volley.v1.SweepPoint.sweep:type_name -> volley.v1.Sweep
 	29,  // 60: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	46,  // 61: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	47,  // 61: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
 	32,  // 62: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
 	41,  // 63: volley.v1.Space.map:type_name -> volley.v1.Map
 	3,   // 64: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
@@ -9460,70 +9573,71 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	4,   // 75: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
 	4,   // 76: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
 	5,   // 77: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	45,  // 78: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	46,  // 78: volley.v1.Map.shard:type_name -> volley.v1.Shard
 	42,  // 79: volley.v1.Map.data:type_name -> volley.v1.DataSet
 	6,   // 80: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	99,  // 81: volley.v1.Map.grow:type_name -> volley.v1.Grow
-	43,  // 82: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	43,  // 83: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	44,  // 84: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	59,  // 85: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
-	43,  // 86: volley.v1.DataSet.keys:type_name -> volley.v1.IdentityPiece
-	47,  // 87: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	51,  // 88: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,   // 89: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,   // 90: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	54,  // 91: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	100, // 92: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
-	5,   // 93: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	55,  // 94: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
-	30,  // 95: volley.v1.LateValues.values:type_name -> volley.v1.Label
-	9,   // 96: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	101, // 97: volley.v1.Metric.score:type_name -> volley.v1.Score
-	102, // 98: volley.v1.Input.role:type_name -> volley.v1.InputRole
-	57,  // 99: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
-	76,  // 100: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
-	77,  // 101: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
-	0,   // 102: volley.v1.Successor.state:type_name -> volley.v1.JobState
-	0,   // 103: volley.v1.Job.state:type_name -> volley.v1.JobState
-	103, // 104: volley.v1.Job.failure:type_name -> volley.v1.Cause
-	62,  // 105: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	104, // 106: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
-	30,  // 107: volley.v1.Job.labels:type_name -> volley.v1.Label
-	68,  // 108: volley.v1.Job.best:type_name -> volley.v1.Best
-	68,  // 109: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
-	56,  // 110: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	105, // 111: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
-	106, // 112: volley.v1.Job.task_warnings:type_name -> volley.v1.TaskWarning
-	67,  // 113: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	66,  // 114: volley.v1.Job.cost:type_name -> volley.v1.Money
-	107, // 115: volley.v1.Job.bill:type_name -> volley.v1.JobBill
-	65,  // 116: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	108, // 117: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	88,  // 118: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	63,  // 119: volley.v1.Job.successor:type_name -> volley.v1.Successor
-	109, // 120: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	110, // 121: volley.v1.Job.silence:type_name -> volley.v1.Silence
-	94,  // 122: volley.v1.Job.warnings:type_name -> volley.v1.Finding
-	12,  // 123: volley.v1.Job.array_indexes:type_name -> volley.v1.IndexRange
-	70,  // 124: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	94,  // 125: volley.v1.Attempt.warnings:type_name -> volley.v1.Finding
-	0,   // 126: volley.v1.Child.state:type_name -> volley.v1.JobState
-	69,  // 127: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	111, // 128: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	112, // 129: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	113, // 130: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
-	73,  // 131: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	72,  // 132: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	114, // 133: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	115, // 134: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
-	10,  // 135: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	91,  // 136: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
-	137, // [137:137] is the sub-list for method output_type
-	137, // [137:137] is the sub-list for method input_type
-	137, // [137:137] is the sub-list for extension type_name
-	137, // [137:137] is the sub-list for extension extendee
-	0,   // [0:137] is the sub-list for field type_name
+	100, // 81: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	44,  // 82: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	44,  // 83: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	45,  // 84: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	60,  // 85: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
+	44,  // 86: volley.v1.DataSet.keys:type_name -> volley.v1.IdentityPiece
+	43,  // 87: volley.v1.DataSet.units:type_name -> volley.v1.UnitPlan
+	48,  // 88: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	52,  // 89: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,   // 90: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,   // 91: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	55,  // 92: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	101, // 93: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
+	5,   // 94: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	56,  // 95: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
+	30,  // 96: volley.v1.LateValues.values:type_name -> volley.v1.Label
+	9,   // 97: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	102, // 98: volley.v1.Metric.score:type_name -> volley.v1.Score
+	103, // 99: volley.v1.Input.role:type_name -> volley.v1.InputRole
+	58,  // 100: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
+	77,  // 101: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
+	78,  // 102: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
+	0,   // 103: volley.v1.Successor.state:type_name -> volley.v1.JobState
+	0,   // 104: volley.v1.Job.state:type_name -> volley.v1.JobState
+	104, // 105: volley.v1.Job.failure:type_name -> volley.v1.Cause
+	63,  // 106: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	105, // 107: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
+	30,  // 108: volley.v1.Job.labels:type_name -> volley.v1.Label
+	69,  // 109: volley.v1.Job.best:type_name -> volley.v1.Best
+	69,  // 110: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
+	57,  // 111: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	106, // 112: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
+	107, // 113: volley.v1.Job.task_warnings:type_name -> volley.v1.TaskWarning
+	68,  // 114: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	67,  // 115: volley.v1.Job.cost:type_name -> volley.v1.Money
+	108, // 116: volley.v1.Job.bill:type_name -> volley.v1.JobBill
+	66,  // 117: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	109, // 118: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	89,  // 119: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	64,  // 120: volley.v1.Job.successor:type_name -> volley.v1.Successor
+	110, // 121: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	111, // 122: volley.v1.Job.silence:type_name -> volley.v1.Silence
+	95,  // 123: volley.v1.Job.warnings:type_name -> volley.v1.Finding
+	12,  // 124: volley.v1.Job.array_indexes:type_name -> volley.v1.IndexRange
+	71,  // 125: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	95,  // 126: volley.v1.Attempt.warnings:type_name -> volley.v1.Finding
+	0,   // 127: volley.v1.Child.state:type_name -> volley.v1.JobState
+	70,  // 128: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	112, // 129: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	113, // 130: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	114, // 131: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
+	74,  // 132: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	73,  // 133: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	115, // 134: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	116, // 135: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
+	10,  // 136: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	92,  // 137: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
+	138, // [138:138] is the sub-list for method output_type
+	138, // [138:138] is the sub-list for method input_type
+	138, // [138:138] is the sub-list for extension type_name
+	138, // [138:138] is the sub-list for extension extendee
+	0,   // [0:138] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -9575,24 +9689,24 @@ func file_volley_v1_job_proto_init() {
 		(*Param_Repeat)(nil),
 	}
 	file_volley_v1_job_proto_msgTypes[30].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[34].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[35].OneofWrappers = []any{
 		(*Shard_Rows)(nil),
 		(*Shard_Bytes)(nil),
 		(*Shard_TargetMs)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[43].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[57].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[44].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[58].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[59].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[60].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[62].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[61].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[63].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_job_proto_rawDesc), len(file_volley_v1_job_proto_rawDesc)),
 			NumEnums:      11,
-			NumMessages:   67,
+			NumMessages:   68,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -154,7 +154,10 @@ type TableRun struct {
 	// of them are in neither list.
 	KeptReceipts [][]byte `protobuf:"bytes,4,rep,name=kept_receipts,json=keptReceipts,proto3" json:"kept_receipts,omitempty"`
 	// The receipts of earlier messages are void.
-	StartsOver    bool `protobuf:"varint,5,opt,name=starts_over,json=startsOver,proto3" json:"starts_over,omitempty"`
+	StartsOver bool `protobuf:"varint,5,opt,name=starts_over,json=startsOver,proto3" json:"starts_over,omitempty"`
+	// With DataSet.units: the next units in the order of their records, as encoded
+	// UnitLists.
+	Units         [][]byte `protobuf:"bytes,20,rep,name=units,proto3" json:"units,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -222,6 +225,13 @@ func (x *TableRun) GetStartsOver() bool {
 		return x.StartsOver
 	}
 	return false
+}
+
+func (x *TableRun) GetUnits() [][]byte {
+	if x != nil {
+		return x.Units
+	}
+	return nil
 }
 
 // RunFacts are what the coordinator has seen of a job so far. A later message
@@ -558,14 +568,15 @@ const file_volley_v1_parts_proto_rawDesc = "" +
 	"\vstarts_over\x18\x02 \x01(\bR\n" +
 	"startsOver\x12\x1b\n" +
 	"\tcaught_up\x18\x03 \x01(\bR\bcaughtUp\x12%\n" +
-	"\x03run\x18\x04 \x01(\v2\x13.volley.v1.TableRunR\x03run\"\xab\x01\n" +
+	"\x03run\x18\x04 \x01(\v2\x13.volley.v1.TableRunR\x03run\"\xc1\x01\n" +
 	"\bTableRun\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\fR\x04spec\x12)\n" +
 	"\x05facts\x18\x02 \x01(\v2\x13.volley.v1.RunFactsR\x05facts\x12\x1a\n" +
 	"\breceipts\x18\x03 \x03(\fR\breceipts\x12#\n" +
 	"\rkept_receipts\x18\x04 \x03(\fR\fkeptReceipts\x12\x1f\n" +
 	"\vstarts_over\x18\x05 \x01(\bR\n" +
-	"startsOver\"\xf0\x01\n" +
+	"startsOver\x12\x14\n" +
+	"\x05units\x18\x14 \x03(\fR\x05units\"\xf0\x01\n" +
 	"\bRunFacts\x12\x1d\n" +
 	"\n" +
 	"created_at\x18\x01 \x01(\x03R\tcreatedAt\x12\x1d\n" +

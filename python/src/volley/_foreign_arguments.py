@@ -12,6 +12,7 @@ _ADVICE = (
     (("map_batches",), "batch_size", "use batch="),
     (("map",), "batch_size batched", "use volley.map_batches, whose function gets up to batch= records"),
     (("map",), "chunksize", "use batch="),
+    (("map_batches",), "limit nrows max_rows n_rows", "use head= to try the first records"),
     (("map_batches",), "batched", "leave it out: the function always gets a batch"),
     (("map_batches",), "batch_format", 'use format=, which is "numpy", "arrow" or "pandas"'),
     (("map_batches",), "fn_constructor_args fn_constructor_kwargs init_args", "use init=, with a tuple or a dict"),

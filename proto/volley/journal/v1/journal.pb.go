@@ -205,6 +205,8 @@ type Entry struct {
 	//	*Entry_AwsRecordDelete
 	//	*Entry_DefinitionsPurge
 	//	*Entry_AddRecords
+	//	*Entry_AddUnits
+	//	*Entry_ReadUnit
 	//	*Entry_DrawPoints
 	//	*Entry_Receipt
 	//	*Entry_JobUpdate
@@ -842,6 +844,24 @@ func (x *Entry) GetAddRecords() *AddRecords {
 	return nil
 }
 
+func (x *Entry) GetAddUnits() *AddUnits {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_AddUnits); ok {
+			return x.AddUnits
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetReadUnit() *ReadUnit {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_ReadUnit); ok {
+			return x.ReadUnit
+		}
+	}
+	return nil
+}
+
 func (x *Entry) GetDrawPoints() *DrawPoints {
 	if x != nil {
 		if x, ok := x.Op.(*Entry_DrawPoints); ok {
@@ -1142,6 +1162,14 @@ type Entry_AddRecords struct {
 	AddRecords *AddRecords `protobuf:"bytes,150,opt,name=add_records,json=addRecords,proto3,oneof"`
 }
 
+type Entry_AddUnits struct {
+	AddUnits *AddUnits `protobuf:"bytes,1290,opt,name=add_units,json=addUnits,proto3,oneof"`
+}
+
+type Entry_ReadUnit struct {
+	ReadUnit *ReadUnit `protobuf:"bytes,1291,opt,name=read_unit,json=readUnit,proto3,oneof"`
+}
+
 type Entry_DrawPoints struct {
 	DrawPoints *DrawPoints `protobuf:"bytes,151,opt,name=draw_points,json=drawPoints,proto3,oneof"`
 }
@@ -1283,6 +1311,10 @@ func (*Entry_AwsRecordDelete) isEntry_Op() {}
 func (*Entry_DefinitionsPurge) isEntry_Op() {}
 
 func (*Entry_AddRecords) isEntry_Op() {}
+
+func (*Entry_AddUnits) isEntry_Op() {}
+
+func (*Entry_ReadUnit) isEntry_Op() {}
 
 func (*Entry_DrawPoints) isEntry_Op() {}
 
@@ -4654,6 +4686,7 @@ type SnapshotFrame struct {
 	//	*SnapshotFrame_AwsRecord
 	//	*SnapshotFrame_PurgedDefinition
 	//	*SnapshotFrame_AddedRecords
+	//	*SnapshotFrame_GainedUnits
 	//	*SnapshotFrame_Receipt
 	//	*SnapshotFrame_AgedJob
 	Frame         isSnapshotFrame_Frame `protobuf_oneof:"frame"`
@@ -4959,6 +4992,15 @@ func (x *SnapshotFrame) GetAddedRecords() *SnapshotAddedRecords {
 	return nil
 }
 
+func (x *SnapshotFrame) GetGainedUnits() *v1.UnitList {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_GainedUnits); ok {
+			return x.GainedUnits
+		}
+	}
+	return nil
+}
+
 func (x *SnapshotFrame) GetReceipt() *Receipt {
 	if x != nil {
 		if x, ok := x.Frame.(*SnapshotFrame_Receipt); ok {
@@ -5107,6 +5149,11 @@ type SnapshotFrame_AddedRecords struct {
 	AddedRecords *SnapshotAddedRecords `protobuf:"bytes,150,opt,name=added_records,json=addedRecords,proto3,oneof"`
 }
 
+type SnapshotFrame_GainedUnits struct {
+	// The next of the units that the last job has gained.
+	GainedUnits *v1.UnitList `protobuf:"bytes,1290,opt,name=gained_units,json=gainedUnits,proto3,oneof"`
+}
+
 type SnapshotFrame_Receipt struct {
 	// The oldest first.
 	Receipt *Receipt `protobuf:"bytes,600,opt,name=receipt,proto3,oneof"`
@@ -5174,6 +5221,8 @@ func (*SnapshotFrame_AwsRecord) isSnapshotFrame_Frame() {}
 func (*SnapshotFrame_PurgedDefinition) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_AddedRecords) isSnapshotFrame_Frame() {}
+
+func (*SnapshotFrame_GainedUnits) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_Receipt) isSnapshotFrame_Frame() {}
 
@@ -6652,8 +6701,10 @@ type SnapshotRecords struct {
 	HeldRows []byte   `protobuf:"bytes,6,opt,name=held_rows,json=heldRows,proto3" json:"held_rows,omitempty"`
 	// When records of a shard were last reported as done, three numbers for each
 	// by ascending task: the task, its attempt, and Unix milliseconds.
-	LastDone      []uint64        `protobuf:"varint,7,rep,packed,name=last_done,json=lastDone,proto3" json:"last_done,omitempty"`
-	Growth        *SnapshotGrowth `protobuf:"bytes,150,opt,name=growth,proto3" json:"growth,omitempty"`
+	LastDone []uint64        `protobuf:"varint,7,rep,packed,name=last_done,json=lastDone,proto3" json:"last_done,omitempty"`
+	Growth   *SnapshotGrowth `protobuf:"bytes,150,opt,name=growth,proto3" json:"growth,omitempty"`
+	// A map with UnitPlan.is_open has got its last unit.
+	IsListed      bool `protobuf:"varint,1290,opt,name=is_listed,json=isListed,proto3" json:"is_listed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6742,6 +6793,13 @@ func (x *SnapshotRecords) GetGrowth() *SnapshotGrowth {
 		return x.Growth
 	}
 	return nil
+}
+
+func (x *SnapshotRecords) GetIsListed() bool {
+	if x != nil {
+		return x.IsListed
+	}
+	return false
 }
 
 // SnapshotGang is the current attempt of a multi-node job.
@@ -7725,10 +7783,10 @@ var File_volley_journal_v1_journal_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
-	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x1dvolley/journal/v1/usage.proto\x1a\x13volley/v1/aws.proto\x1a\x14volley/v1/bill.proto\x1a\x1avolley/v1/definition.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x19volley/v1/node_fact.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x13volley/v1/tag.proto\x1a\x1cvolley/v1/unix_account.proto\x1a\x14volley/v1/wait.proto\x1a\x16volley/v1/worker.proto\"U\n" +
+	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x1cvolley/journal/v1/unit.proto\x1a\x1dvolley/journal/v1/usage.proto\x1a\x13volley/v1/aws.proto\x1a\x14volley/v1/bill.proto\x1a\x1avolley/v1/definition.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x19volley/v1/node_fact.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x13volley/v1/tag.proto\x1a\x1cvolley/v1/unix_account.proto\x1a\x14volley/v1/wait.proto\x1a\x14volley/v1/unit.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xd8#\n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xde$\n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -7815,7 +7873,11 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x11aws_record_delete\x18: \x01(\v2\x14.volley.v1.AwsRecordB\x04\x80\xd3\x18\aH\x00R\x0fawsRecordDelete\x123\n" +
 	"\x11definitions_purge\x18K \x01(\rB\x04\x80\xd3\x18\aH\x00R\x10definitionsPurge\x12G\n" +
 	"\vadd_records\x18\x96\x01 \x01(\v2\x1d.volley.journal.v1.AddRecordsB\x04\x80\xd3\x18\bH\x00R\n" +
-	"addRecords\x12G\n" +
+	"addRecords\x12A\n" +
+	"\tadd_units\x18\x8a\n" +
+	" \x01(\v2\x1b.volley.journal.v1.AddUnitsB\x04\x80\xd3\x18\vH\x00R\baddUnits\x12A\n" +
+	"\tread_unit\x18\x8b\n" +
+	" \x01(\v2\x1b.volley.journal.v1.ReadUnitB\x04\x80\xd3\x18\vH\x00R\breadUnit\x12G\n" +
 	"\vdraw_points\x18\x97\x01 \x01(\v2\x1d.volley.journal.v1.DrawPointsB\x04\x80\xd3\x18\tH\x00R\n" +
 	"drawPoints\x12=\n" +
 	"\areceipt\x18\xd8\x04 \x01(\v2\x1a.volley.journal.v1.ReceiptB\x04\x80\xd3\x18\n" +
@@ -8114,7 +8176,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
 	"experiment\x18\x06 \x01(\bB\x04\x80\xd3\x18\n" +
 	"R\n" +
-	"experiment\"\xeb\x0e\n" +
+	"experiment\"\xac\x0f\n" +
 	"\rSnapshotFrame\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.volley.journal.v1.SnapshotHeaderH\x00R\x06header\x12;\n" +
 	"\x06worker\x18\x02 \x01(\v2!.volley.journal.v1.SnapshotWorkerH\x00R\x06worker\x122\n" +
@@ -8148,7 +8210,9 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
 	"aws_record\x189 \x01(\v2\x14.volley.v1.AwsRecordB\x04\x80\xd3\x18\aH\x00R\tawsRecord\x123\n" +
 	"\x11purged_definition\x18K \x01(\tB\x04\x80\xd3\x18\aH\x00R\x10purgedDefinition\x12U\n" +
-	"\radded_records\x18\x96\x01 \x01(\v2'.volley.journal.v1.SnapshotAddedRecordsB\x04\x80\xd3\x18\bH\x00R\faddedRecords\x12=\n" +
+	"\radded_records\x18\x96\x01 \x01(\v2'.volley.journal.v1.SnapshotAddedRecordsB\x04\x80\xd3\x18\bH\x00R\faddedRecords\x12?\n" +
+	"\fgained_units\x18\x8a\n" +
+	" \x01(\v2\x13.volley.v1.UnitListB\x04\x80\xd3\x18\vH\x00R\vgainedUnits\x12=\n" +
 	"\areceipt\x18\xd8\x04 \x01(\v2\x1a.volley.journal.v1.ReceiptB\x04\x80\xd3\x18\n" +
 	"H\x00R\areceipt\x12>\n" +
 	"\baged_job\x18\xfc\a \x01(\v2\x1a.volley.journal.v1.AgedJobB\x04\x80\xd3\x18\n" +
@@ -8324,7 +8388,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x05first\x18\x03 \x01(\tB\x04\x80\xd3\x18\aR\x05first\x12$\n" +
 	"\n" +
 	"terminated\x18\x04 \x03(\x04B\x04\x80\xd3\x18\aR\n" +
-	"terminated\"\xc2\x02\n" +
+	"terminated\"\xe6\x02\n" +
 	"\x0fSnapshotRecords\x12'\n" +
 	"\freused_count\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\vreusedCount\x12#\n" +
 	"\n" +
@@ -8334,7 +8398,9 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\trow_blobs\x18\x05 \x03(\fB\x04\x80\xd3\x18\aR\browBlobs\x12!\n" +
 	"\theld_rows\x18\x06 \x01(\fB\x04\x80\xd3\x18\aR\bheldRows\x12!\n" +
 	"\tlast_done\x18\a \x03(\x04B\x04\x80\xd3\x18\aR\blastDone\x12@\n" +
-	"\x06growth\x18\x96\x01 \x01(\v2!.volley.journal.v1.SnapshotGrowthB\x04\x80\xd3\x18\bR\x06growth\"\xe9\x02\n" +
+	"\x06growth\x18\x96\x01 \x01(\v2!.volley.journal.v1.SnapshotGrowthB\x04\x80\xd3\x18\bR\x06growth\x12\"\n" +
+	"\tis_listed\x18\x8a\n" +
+	" \x01(\bB\x04\x80\xd3\x18\vR\bisListed\"\xe9\x02\n" +
 	"\fSnapshotGang\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\rR\x05nodes\x12\x14\n" +
@@ -8550,44 +8616,47 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*v1.AwsKey)(nil),             // 92: volley.v1.AwsKey
 	(*v1.AwsRecord)(nil),          // 93: volley.v1.AwsRecord
 	(*AddRecords)(nil),            // 94: volley.journal.v1.AddRecords
-	(*DrawPoints)(nil),            // 95: volley.journal.v1.DrawPoints
-	(*v1.JobSpec)(nil),            // 96: volley.v1.JobSpec
-	(*FlowRun)(nil),               // 97: volley.journal.v1.FlowRun
-	(*v1.RecordReport)(nil),       // 98: volley.v1.RecordReport
-	(*v1.AddedRecord)(nil),        // 99: volley.v1.AddedRecord
-	(v1.DependencyType)(0),        // 100: volley.v1.DependencyType
-	(*RereadResult)(nil),          // 101: volley.journal.v1.RereadResult
-	(*v1.FlowStep)(nil),           // 102: volley.v1.FlowStep
-	(*v1.Hello)(nil),              // 103: volley.v1.Hello
-	(*v1.ForeignUse)(nil),         // 104: volley.v1.ForeignUse
-	(*v1.Report)(nil),             // 105: volley.v1.Report
-	(*v1.Machine)(nil),            // 106: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 107: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),              // 108: volley.v1.Queue
-	(*v1.Limit)(nil),              // 109: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 110: volley.v1.LimitUsage
-	(*v1.UpstreamRefusal)(nil),    // 111: volley.v1.UpstreamRefusal
-	(*v1.PauseScope)(nil),         // 112: volley.v1.PauseScope
-	(*v1.LeaseUse)(nil),           // 113: volley.v1.LeaseUse
-	(*v1.CpuLoan)(nil),            // 114: volley.v1.CpuLoan
-	(*v1.Pause)(nil),              // 115: volley.v1.Pause
-	(*SnapshotUsage)(nil),         // 116: volley.journal.v1.SnapshotUsage
-	(*Outbox)(nil),                // 117: volley.journal.v1.Outbox
-	(*SnapshotAccess)(nil),        // 118: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 119: volley.journal.v1.SnapshotPreemptions
-	(*PoolLaunches)(nil),          // 120: volley.journal.v1.PoolLaunches
-	(*SnapshotAddedRecords)(nil),  // 121: volley.journal.v1.SnapshotAddedRecords
-	(*v1.NodeAccounts)(nil),       // 122: volley.v1.NodeAccounts
-	(*v1.Device)(nil),             // 123: volley.v1.Device
-	(*v1.PostponedTasks)(nil),     // 124: volley.v1.PostponedTasks
-	(*v1.Reads)(nil),              // 125: volley.v1.Reads
-	(*v1.NodeFact)(nil),           // 126: volley.v1.NodeFact
-	(*v1.StageTimes)(nil),         // 127: volley.v1.StageTimes
-	(*v1.Finding)(nil),            // 128: volley.v1.Finding
-	(*SnapshotGrowth)(nil),        // 129: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 130: volley.journal.v1.SnapshotTaskMetrics
-	(*v1.LimitBill)(nil),          // 131: volley.v1.LimitBill
-	(*v1.Bill)(nil),               // 132: volley.v1.Bill
+	(*AddUnits)(nil),              // 95: volley.journal.v1.AddUnits
+	(*ReadUnit)(nil),              // 96: volley.journal.v1.ReadUnit
+	(*DrawPoints)(nil),            // 97: volley.journal.v1.DrawPoints
+	(*v1.JobSpec)(nil),            // 98: volley.v1.JobSpec
+	(*FlowRun)(nil),               // 99: volley.journal.v1.FlowRun
+	(*v1.RecordReport)(nil),       // 100: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 101: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 102: volley.v1.DependencyType
+	(*RereadResult)(nil),          // 103: volley.journal.v1.RereadResult
+	(*v1.FlowStep)(nil),           // 104: volley.v1.FlowStep
+	(*v1.Hello)(nil),              // 105: volley.v1.Hello
+	(*v1.ForeignUse)(nil),         // 106: volley.v1.ForeignUse
+	(*v1.Report)(nil),             // 107: volley.v1.Report
+	(*v1.Machine)(nil),            // 108: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 109: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),              // 110: volley.v1.Queue
+	(*v1.Limit)(nil),              // 111: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 112: volley.v1.LimitUsage
+	(*v1.UpstreamRefusal)(nil),    // 113: volley.v1.UpstreamRefusal
+	(*v1.PauseScope)(nil),         // 114: volley.v1.PauseScope
+	(*v1.LeaseUse)(nil),           // 115: volley.v1.LeaseUse
+	(*v1.CpuLoan)(nil),            // 116: volley.v1.CpuLoan
+	(*v1.Pause)(nil),              // 117: volley.v1.Pause
+	(*SnapshotUsage)(nil),         // 118: volley.journal.v1.SnapshotUsage
+	(*Outbox)(nil),                // 119: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 120: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 121: volley.journal.v1.SnapshotPreemptions
+	(*PoolLaunches)(nil),          // 122: volley.journal.v1.PoolLaunches
+	(*SnapshotAddedRecords)(nil),  // 123: volley.journal.v1.SnapshotAddedRecords
+	(*v1.UnitList)(nil),           // 124: volley.v1.UnitList
+	(*v1.NodeAccounts)(nil),       // 125: volley.v1.NodeAccounts
+	(*v1.Device)(nil),             // 126: volley.v1.Device
+	(*v1.PostponedTasks)(nil),     // 127: volley.v1.PostponedTasks
+	(*v1.Reads)(nil),              // 128: volley.v1.Reads
+	(*v1.NodeFact)(nil),           // 129: volley.v1.NodeFact
+	(*v1.StageTimes)(nil),         // 130: volley.v1.StageTimes
+	(*v1.Finding)(nil),            // 131: volley.v1.Finding
+	(*SnapshotGrowth)(nil),        // 132: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 133: volley.journal.v1.SnapshotTaskMetrics
+	(*v1.LimitBill)(nil),          // 134: volley.v1.LimitBill
+	(*v1.Bill)(nil),               // 135: volley.v1.Bill
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	2,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
@@ -8653,108 +8722,111 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	93,  // 60: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
 	93,  // 61: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
 	94,  // 62: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
-	95,  // 63: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
-	3,   // 64: volley.journal.v1.Entry.receipt:type_name -> volley.journal.v1.Receipt
-	45,  // 65: volley.journal.v1.Entry.job_update:type_name -> volley.journal.v1.JobUpdate
-	96,  // 66: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	9,   // 67: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	10,  // 68: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	97,  // 69: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
-	98,  // 70: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	89,  // 71: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
-	99,  // 72: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
-	100, // 73: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	101, // 74: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
-	97,  // 75: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
-	102, // 76: volley.journal.v1.Rerun.steps:type_name -> volley.v1.FlowStep
-	103, // 77: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	104, // 78: volley.journal.v1.WorkerHello.foreign_uses:type_name -> volley.v1.ForeignUse
-	105, // 79: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	106, // 80: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	107, // 81: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	104, // 82: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
-	27,  // 83: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	108, // 84: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	109, // 85: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	37,  // 86: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	35,  // 87: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	110, // 88: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	36,  // 89: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
-	111, // 90: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	39,  // 91: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	38,  // 92: volley.journal.v1.LimitLedger.credential_pauses:type_name -> volley.journal.v1.CredentialPause
-	112, // 93: volley.journal.v1.CredentialPause.scope:type_name -> volley.v1.PauseScope
-	113, // 94: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	114, // 95: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
-	115, // 96: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
-	0,   // 97: volley.journal.v1.Purge.bound:type_name -> volley.journal.v1.AgeingBound
-	0,   // 98: volley.journal.v1.AgedJob.bound:type_name -> volley.journal.v1.AgeingBound
-	50,  // 99: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	51,  // 100: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	57,  // 101: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	62,  // 102: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	64,  // 103: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	66,  // 104: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	54,  // 105: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	55,  // 106: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	52,  // 107: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	116, // 108: volley.journal.v1.SnapshotFrame.usage:type_name -> volley.journal.v1.SnapshotUsage
-	117, // 109: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	118, // 110: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	77,  // 111: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	78,  // 112: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	79,  // 113: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	80,  // 114: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	49,  // 115: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	119, // 116: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	83,  // 117: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	84,  // 118: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	120, // 119: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
-	88,  // 120: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
-	90,  // 121: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	91,  // 122: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	92,  // 123: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	93,  // 124: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	121, // 125: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	3,   // 126: volley.journal.v1.SnapshotFrame.receipt:type_name -> volley.journal.v1.Receipt
-	47,  // 127: volley.journal.v1.SnapshotFrame.aged_job:type_name -> volley.journal.v1.AgedJob
-	103, // 128: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	56,  // 129: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	53,  // 130: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	122, // 131: volley.journal.v1.SnapshotWorker.unix_accounts:type_name -> volley.v1.NodeAccounts
-	123, // 132: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	104, // 133: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
-	108, // 134: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	109, // 135: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	37,  // 136: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	35,  // 137: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	96,  // 138: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	9,   // 139: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	60,  // 140: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	97,  // 141: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
-	61,  // 142: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	45,  // 143: volley.journal.v1.SnapshotJob.updates:type_name -> volley.journal.v1.JobUpdate
-	59,  // 144: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	58,  // 145: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	124, // 146: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
-	125, // 147: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
-	126, // 148: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
-	127, // 149: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
-	68,  // 150: volley.journal.v1.SnapshotJob.bill:type_name -> volley.journal.v1.SnapshotBill
-	128, // 151: volley.journal.v1.SnapshotJob.findings:type_name -> volley.v1.Finding
-	128, // 152: volley.journal.v1.SnapshotJob.fatal_warning:type_name -> volley.v1.Finding
-	129, // 153: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	63,  // 154: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	130, // 155: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	65,  // 156: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	65,  // 157: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	131, // 158: volley.journal.v1.SnapshotBill.limits:type_name -> volley.v1.LimitBill
-	132, // 159: volley.journal.v1.SnapshotBill.before_run:type_name -> volley.v1.Bill
-	160, // [160:160] is the sub-list for method output_type
-	160, // [160:160] is the sub-list for method input_type
-	160, // [160:160] is the sub-list for extension type_name
-	160, // [160:160] is the sub-list for extension extendee
-	0,   // [0:160] is the sub-list for field type_name
+	95,  // 63: volley.journal.v1.Entry.add_units:type_name -> volley.journal.v1.AddUnits
+	96,  // 64: volley.journal.v1.Entry.read_unit:type_name -> volley.journal.v1.ReadUnit
+	97,  // 65: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
+	3,   // 66: volley.journal.v1.Entry.receipt:type_name -> volley.journal.v1.Receipt
+	45,  // 67: volley.journal.v1.Entry.job_update:type_name -> volley.journal.v1.JobUpdate
+	98,  // 68: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	9,   // 69: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	10,  // 70: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	99,  // 71: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
+	100, // 72: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	89,  // 73: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
+	101, // 74: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	102, // 75: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	103, // 76: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
+	99,  // 77: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
+	104, // 78: volley.journal.v1.Rerun.steps:type_name -> volley.v1.FlowStep
+	105, // 79: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	106, // 80: volley.journal.v1.WorkerHello.foreign_uses:type_name -> volley.v1.ForeignUse
+	107, // 81: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	108, // 82: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	109, // 83: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	106, // 84: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
+	27,  // 85: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	110, // 86: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	111, // 87: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	37,  // 88: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	35,  // 89: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	112, // 90: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	36,  // 91: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
+	113, // 92: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	39,  // 93: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	38,  // 94: volley.journal.v1.LimitLedger.credential_pauses:type_name -> volley.journal.v1.CredentialPause
+	114, // 95: volley.journal.v1.CredentialPause.scope:type_name -> volley.v1.PauseScope
+	115, // 96: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	116, // 97: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
+	117, // 98: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
+	0,   // 99: volley.journal.v1.Purge.bound:type_name -> volley.journal.v1.AgeingBound
+	0,   // 100: volley.journal.v1.AgedJob.bound:type_name -> volley.journal.v1.AgeingBound
+	50,  // 101: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	51,  // 102: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	57,  // 103: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	62,  // 104: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	64,  // 105: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	66,  // 106: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	54,  // 107: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	55,  // 108: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	52,  // 109: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	118, // 110: volley.journal.v1.SnapshotFrame.usage:type_name -> volley.journal.v1.SnapshotUsage
+	119, // 111: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	120, // 112: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	77,  // 113: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	78,  // 114: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	79,  // 115: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	80,  // 116: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	49,  // 117: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	121, // 118: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	83,  // 119: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	84,  // 120: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	122, // 121: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
+	88,  // 122: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	90,  // 123: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	91,  // 124: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	92,  // 125: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	93,  // 126: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	123, // 127: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	124, // 128: volley.journal.v1.SnapshotFrame.gained_units:type_name -> volley.v1.UnitList
+	3,   // 129: volley.journal.v1.SnapshotFrame.receipt:type_name -> volley.journal.v1.Receipt
+	47,  // 130: volley.journal.v1.SnapshotFrame.aged_job:type_name -> volley.journal.v1.AgedJob
+	105, // 131: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	56,  // 132: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	53,  // 133: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	125, // 134: volley.journal.v1.SnapshotWorker.unix_accounts:type_name -> volley.v1.NodeAccounts
+	126, // 135: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	106, // 136: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
+	110, // 137: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	111, // 138: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	37,  // 139: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	35,  // 140: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	98,  // 141: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	9,   // 142: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	60,  // 143: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	99,  // 144: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
+	61,  // 145: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	45,  // 146: volley.journal.v1.SnapshotJob.updates:type_name -> volley.journal.v1.JobUpdate
+	59,  // 147: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	58,  // 148: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	127, // 149: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
+	128, // 150: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
+	129, // 151: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
+	130, // 152: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
+	68,  // 153: volley.journal.v1.SnapshotJob.bill:type_name -> volley.journal.v1.SnapshotBill
+	131, // 154: volley.journal.v1.SnapshotJob.findings:type_name -> volley.v1.Finding
+	131, // 155: volley.journal.v1.SnapshotJob.fatal_warning:type_name -> volley.v1.Finding
+	132, // 156: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	63,  // 157: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	133, // 158: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	65,  // 159: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	65,  // 160: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	134, // 161: volley.journal.v1.SnapshotBill.limits:type_name -> volley.v1.LimitBill
+	135, // 162: volley.journal.v1.SnapshotBill.before_run:type_name -> volley.v1.Bill
+	163, // [163:163] is the sub-list for method output_type
+	163, // [163:163] is the sub-list for method input_type
+	163, // [163:163] is the sub-list for extension type_name
+	163, // [163:163] is the sub-list for extension extendee
+	0,   // [0:163] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -8770,6 +8842,7 @@ func file_volley_journal_v1_journal_proto_init() {
 	file_volley_journal_v1_notify_proto_init()
 	file_volley_journal_v1_preemption_proto_init()
 	file_volley_journal_v1_schedule_proto_init()
+	file_volley_journal_v1_unit_proto_init()
 	file_volley_journal_v1_usage_proto_init()
 	file_volley_journal_v1_journal_proto_msgTypes[1].OneofWrappers = []any{
 		(*Entry_Submit)(nil),
@@ -8837,6 +8910,8 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_AwsRecordDelete)(nil),
 		(*Entry_DefinitionsPurge)(nil),
 		(*Entry_AddRecords)(nil),
+		(*Entry_AddUnits)(nil),
+		(*Entry_ReadUnit)(nil),
 		(*Entry_DrawPoints)(nil),
 		(*Entry_Receipt)(nil),
 		(*Entry_JobUpdate)(nil),
@@ -8877,6 +8952,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_AwsRecord)(nil),
 		(*SnapshotFrame_PurgedDefinition)(nil),
 		(*SnapshotFrame_AddedRecords)(nil),
+		(*SnapshotFrame_GainedUnits)(nil),
 		(*SnapshotFrame_Receipt)(nil),
 		(*SnapshotFrame_AgedJob)(nil),
 	}

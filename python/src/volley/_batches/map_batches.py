@@ -14,6 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Literal
 
 from .._connection import StrPath, call
+from .._errors import VolleyError
 from .._failure import Failure
 from .._file_columns import FileColumns
 from .._foreign_arguments import refuse_foreign_arguments
@@ -38,6 +39,7 @@ _NAMED_RECORDS, _NAMED_FIELDS, _MAX_FIELD_LENGTH = 5, 3, 120
 _BROKEN_SECONDS, _BROKEN_RECORDS = 15, 1000
 # The share of batches with a bad record from which their repeated preparing is worth advice.
 _REPEATED_SHARE = 0.25
+_DAMAGED_FILE = "damaged-file"
 
 
 @returns_plan_for_dry_run
@@ -49,6 +51,7 @@ def map_batches(
     to: StrPath,
     to_files: Mapping[str, StrPath] | None = None,
     add: bool = False,
+    head: int | None = None,
     batch: int = 256,
     prepare: Callable[..., Any] | None = None,
     prepare_each: Callable[[dict[str, Any]], Any] | None = None,
@@ -74,6 +77,7 @@ def map_batches(
     """Call fn(batch) for the records of `source` that are not done yet, and return when the Parquet table at `to` is complete.
 
     The table then has the rows of these records alone. With add=True it also keeps those of all other records.
+    `head` tries only so many of the first records, and keeps the rows of the others too.
     `fn` gets the `columns` of up to `batch` records, and returns new columns, which are written beside those of `keep`.
     `files` names columns of paths or URLs, whose files belong to their records. For "image", the batch has "image_bytes" too.
     A class is made once in each process, with the arguments `init`. `prepare` turns a batch into what `fn` gets, ahead of
@@ -97,6 +101,8 @@ def map_batches(
     refuse_foreign_arguments(needs, "map_batches")
     if not isinstance(add, bool):
         raise TypeError(f"add is {add!r}: want True or False; key= names the columns that tell which record is which")
+    if head is not None and (type(head) is not int or head < 1):
+        raise ValueError(f"head is {head!r}: want a whole number from 1")
     if "results" in needs:
         raise TypeError("results= is not an option here: to= names the table")
     if not needs.get("image") and not needs.get("python"):
@@ -113,6 +119,7 @@ def map_batches(
         read = None if options.columns is None else list(dict.fromkeys(options.columns + (options.keep or [])))
         read = _add_index_column(read, index_column)
         space = to_map_keys(source, read, folder, files, key=_to_key(key), keep=options.keep, index_column=index_column)
+        space |= {} if head is None else {"head": head}
         space |= {"serve": True, "batch": batch} | ({"onError": "skip"} if errors == "skip" else {})
         needs = {"name": _name_job(table), **needs, "timeout": timeout, "reuse": _to_reuse(needs.get("reuse"), shipment.options)}
         own = {"map": space, "results": {"to": table, "writer": "tasks"} | ({"add": True} if add else {})}
@@ -126,6 +133,7 @@ def map_batches(
             job._raise_own_failure()
         finally:
             job.interrupt()
+        _raise_for_damaged_files(job, errors)
         _report_failures(job, shipment.survey.classes, 0 if prepare is None else batch)  # the source may be in the folder
     return job
 
@@ -242,6 +250,17 @@ def _follow_job(job: Job, ends_if_broken: bool) -> None:
                 hopeful_at = time.monotonic()
             elif ends_if_broken and time.monotonic() > hopeful_at + _BROKEN_SECONDS:
                 return
+
+
+def _raise_for_damaged_files(job: Job, errors: str) -> None:
+    """A damaged file refuses the source, however late it is found. Only errors="skip" with the edition or a rule accepts it."""
+    log = job._log
+    if errors == "skip" and (log.edition or _DAMAGED_FILE in log.rules):
+        return
+    if any(finding.kind == _DAMAGED_FILE for finding in log.list_shown()):
+        texts = [finding.text for finding in job.warnings if finding.kind == _DAMAGED_FILE]
+        remedy = 'errors="skip"' if log.edition else 'errors="skip" with volley.edition(2027)'
+        raise VolleyError("\n".join([*texts, f"the other records are done; mend or remove such files, or let {remedy} leave them out"]))
 
 
 def _report_failures(job: Job, classes: Classes, prepared_at_once: int) -> None:

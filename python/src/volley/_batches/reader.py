@@ -7,7 +7,7 @@ import contextlib
 import functools
 import json
 import os
-from collections.abc import Container, Iterator
+from collections.abc import Container, Iterable, Iterator
 from typing import Any
 
 import numpy as np
@@ -132,6 +132,8 @@ class BatchReader:
 
     def _read_pieces(self, pieces: list[Piece]) -> tuple[pa.Table, dict[int, str]]:
         read_piece = self._read_samples if self._source["records"] == "samples" else self._read_rows
+        for piece in pieces:
+            self._add_members(piece.get("columns", ()))
         schema, parts, position = self._schema, [], 0
         errors: dict[int, str] = {}
         for piece in pieces if self._source["records"] == "samples" else _join_pieces(pieces):
@@ -144,6 +146,13 @@ class BatchReader:
                 errors |= dict.fromkeys(range(position, position + piece["count"]), f"{piece['name']} cannot be read: {error}")
             position += piece["count"]
         return pa.Table.from_batches(parts, schema), errors
+
+    def _add_members(self, names: Iterable[str]) -> None:
+        """A shard that only its task has read may have members that the submit has not seen."""
+        for name in names:
+            if name not in self._schema.names:
+                self._schema = self._schema.append(pa.field(name, pa.binary()))
+                self._column_types = [(field.name, field.type) for field in self._schema]
 
     def _conform_part(self, count: int, arrays: dict[str, pa.Array], partitions: dict[str, Any]) -> pa.RecordBatch:
         columns = []

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package dataset
+
+import (
+	"slices"
+
+	"github.com/volley-batch/volley/internal/data/table"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// TableNotes is what the table of a job knows of sources.
+type TableNotes struct {
+	// HasRows is also true if it only has some that are set aside, or of unknown records.
+	HasRows bool
+	// Runs are the newest first.
+	Runs []NotedRun
+	// Pieces are the digests of the identities and keys that it has.
+	Pieces map[string]bool
+}
+
+// NotedRun is a job that has written a table. If it had an exact plan, Units is empty and Map lacks the columns.
+type NotedRun struct {
+	Map   *volleyv1.Map
+	Units []*volleyv1.Unit
+}
+
+// shardVersion tells the contents of shards apart.
+type shardVersion struct {
+	url, etag string
+	size      int64
+}
+
+func versionOf(u *volleyv1.Unit) shardVersion {
+	return shardVersion{u.GetName(), u.GetEtag(), u.GetSize()}
+}
+
+// shardChoice decides for the shards of a map which are known from the table, and which the submit must read, because
+// the table may have rows for some of their samples. Tasks read the others.
+type shardChoice struct {
+	known map[shardVersion]*volleyv1.Unit
+	// changed are the URLs of shards that the table has in another version.
+	changed map[string]bool
+	// mayBeAnywhere says that the table has rows whose samples could now be in any shard.
+	mayBeAnywhere bool
+}
+
+func newShardChoice(m *volleyv1.Map, adds bool, shards []*volleyv1.Unit, notes TableNotes) *shardChoice {
+	c := &shardChoice{known: map[shardVersion]*volleyv1.Unit{}, changed: map[string]bool{}}
+	isListed := map[shardVersion]bool{}
+	for _, u := range shards {
+		isListed[versionOf(u)] = true
+	}
+	isMissing := func(digest []byte) bool { return !notes.Pieces[string(digest)] }
+	for _, run := range notes.Runs {
+		for _, u := range run.Units {
+			isUsable := u.GetError() == "" && !slices.ContainsFunc(BlobsOfUnit(u), isMissing)
+			if isUsable && isListed[versionOf(u)] && identifiesAlike(m, run.Map) {
+				c.known[versionOf(u)] = u
+			}
+		}
+	}
+	for _, run := range notes.Runs {
+		hasOtherColumns := len(run.Units) > 0 && !hasSameNames(m.GetColumns(), run.Map.GetColumns())
+		if run.Map.GetFormat() != formatSamples || (hasOtherColumns && !adds) {
+			continue
+		}
+		c.mayBeAnywhere = c.mayBeAnywhere || len(run.Units) == 0
+		for _, u := range run.Units {
+			if c.known[versionOf(u)] == nil && u.GetError() == "" {
+				c.changed[u.GetName()] = true
+				c.mayBeAnywhere = c.mayBeAnywhere || maySamplesMove(m, adds)
+			}
+		}
+	}
+	return c
+}
+
+// identifiesAlike reports whether a sample has the same identity and key in two maps.
+func identifiesAlike(a, b *volleyv1.Map) bool {
+	return hasSameNames(a.GetColumns(), b.GetColumns()) && hasSameNames(a.GetKeyColumns(), b.GetKeyColumns())
+}
+
+func hasSameNames(a, b []string) bool {
+	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+}
+
+// maySamplesMove reports whether a sample in another shard is the same record. A job that adds goes by keys.
+func maySamplesMove(m *volleyv1.Map, adds bool) bool {
+	names := m.GetColumns()
+	if adds {
+		names = m.GetKeyColumns()
+	}
+	return len(names) > 0 && !slices.Contains(names, table.URLColumn)
+}
+
+// mustCompare reports whether the submit has to read a shard that is not known.
+func (c *shardChoice) mustCompare(shard *volleyv1.Unit) bool {
+	return c.mayBeAnywhere || c.changed[shard.GetName()]
+}

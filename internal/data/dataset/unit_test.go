@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package dataset
+
+import (
+	"archive/tar"
+	"bytes"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/volley-batch/volley/internal/data/dataset/remote"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// TestRangesDoNotDependOnTheListing: the spans are cut anywhere, and come in any order.
+func TestRangesDoNotDependOnTheListing(t *testing.T) {
+	t.Parallel()
+	var objects []remote.Object
+	for n := range 500 {
+		objects = append(objects, remote.Object{Key: fmt.Sprintf("%03d.jpg", n)})
+	}
+	cut := func(spans []remote.Span) (ranges []string) {
+		c := newRangeCutter(20)
+		for _, span := range spans {
+			c.addSpan(span)
+		}
+		for _, files := range c.complete {
+			ranges = append(ranges, fmt.Sprint(files))
+		}
+		if left := len(c.byStart) + len(c.byEnd); left > 0 {
+			t.Errorf("%d fragments are left", left)
+		}
+		slices.Sort(ranges)
+		return ranges
+	}
+	want := cut([]remote.Span{{Objects: objects}})
+	if len(want) < 10 {
+		t.Fatalf("only %d ranges", len(want))
+	}
+	for seed := range uint64(50) {
+		chance := rand.New(rand.NewPCG(seed, 0))
+		var spans []remote.Span
+		after := ""
+		for rest := objects; len(rest) > 0; {
+			count := min(chance.IntN(30), len(rest))
+			through := after + "!"
+			if count > 0 {
+				through = rest[count-1].Key
+			}
+			spans = append(spans, remote.Span{After: after, Through: through, Objects: rest[:count]})
+			after = through
+			rest = rest[count:]
+		}
+		spans = append(spans, remote.Span{After: after})
+		chance.Shuffle(len(spans), func(a, b int) { spans[a], spans[b] = spans[b], spans[a] })
+		if diff := cmp.Diff(want, cut(spans)); diff != "" {
+			t.Fatalf("seed %d:\n%s", seed, diff)
+		}
+	}
+}
+
+// TestShardsHaveTheIdentitiesOfAnExactPlan is why a table of an earlier release continues.
+func TestShardsHaveTheIdentitiesOfAnExactPlan(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for name, members := range map[string][]string{"a.tar": {"1.jpg", "one", "2.jpg", "two"}, "b.tar": {"3.jpg", "three", "3.txt", "a caption"}} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(tarOf(t, tar.FormatPAX, members...)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, columns := range [][]string{nil, {"jpg"}, {"__url__", "txt"}} {
+		m := &volleyv1.Map{Over: "*.tar", Typed: true, Serve: true, Columns: columns}
+		exact, err := Build(t.Context(), dir, m, BuildOptions{Keys: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer exact.Close() //nolint:errcheck // a temporary file
+		found, err := listFiles(t.Context(), dir, m)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var identities, keys []byte
+		for _, f := range found.files {
+			u, err := buildUnit(t.Context(), m, location{dir: dir}, "", []listedFile{f})
+			if err != nil {
+				t.Fatal(err)
+			}
+			identities = append(identities, u.Blobs[0]...)
+			keys = append(keys, u.Blobs[1]...)
+		}
+		for what, c := range map[string]struct {
+			piece *volleyv1.IdentityPiece
+			got   []byte
+		}{"identities": {m.GetData().GetIdentities()[0], identities}, "keys": {m.GetData().GetKeys()[0], keys}} {
+			if want, err := readBlob(t.Context(), exact, c.piece.GetDigest(), what); err != nil || !bytes.Equal(want, c.got) {
+				t.Errorf("columns %q: the %s differ (%v)", columns, what, err)
+			}
+		}
+	}
+}
+
+func TestShardChoice(t *testing.T) {
+	t.Parallel()
+	shard := func(name, etag string) *volleyv1.Unit {
+		return &volleyv1.Unit{Name: name, Etag: etag, Identities: []*volleyv1.IdentityPiece{{Digest: []byte(name + etag)}}}
+	}
+	samples := func(columns, key []string) *volleyv1.Map {
+		return &volleyv1.Map{Format: formatSamples, Columns: columns, KeyColumns: key}
+	}
+	plain := samples(nil, nil)
+	onlyPhotos := samples([]string{"jpg"}, nil)
+	byKey := samples(nil, []string{"__key__"})
+	a := shard("a", "1")
+	oldB := shard("b", "0")
+	gone := shard("gone", "1")
+	for name, c := range map[string]struct {
+		now  *volleyv1.Map
+		adds bool
+		run  NotedRun
+		want string // for the shards a, b and c: known, read by the submit, or by a task
+	}{
+		"an empty table":                 {plain, false, NotedRun{}, "ttt"},
+		"one is changed, one new":        {plain, false, NotedRun{plain, []*volleyv1.Unit{a, oldB}}, "kst"},
+		"one is gone":                    {plain, false, NotedRun{plain, []*volleyv1.Unit{a, gone}}, "ktt"},
+		"its samples may have moved":     {onlyPhotos, false, NotedRun{onlyPhotos, []*volleyv1.Unit{a, gone}}, "kss"},
+		"nothing can have moved":         {onlyPhotos, false, NotedRun{onlyPhotos, []*volleyv1.Unit{a}}, "ktt"},
+		"another source is added":        {onlyPhotos, true, NotedRun{onlyPhotos, []*volleyv1.Unit{gone}}, "ttt"},
+		"it may replace keys":            {byKey, true, NotedRun{byKey, []*volleyv1.Unit{gone}}, "sss"},
+		"an exact plan":                  {plain, false, NotedRun{Map: plain}, "sss"},
+		"other columns":                  {onlyPhotos, false, NotedRun{plain, []*volleyv1.Unit{a}}, "ttt"},
+		"other columns replace the rows": {onlyPhotos, true, NotedRun{plain, []*volleyv1.Unit{a}}, "stt"},
+		"another key":                    {byKey, false, NotedRun{plain, []*volleyv1.Unit{a}}, "stt"},
+		"its identities are lost":        {plain, false, NotedRun{plain, []*volleyv1.Unit{shard("c", "1")}}, "tts"},
+		"it was damaged":                 {plain, false, NotedRun{plain, []*volleyv1.Unit{{Name: "a", Etag: "1", Error: "cut off"}}}, "ttt"},
+	} {
+		shards := []*volleyv1.Unit{a, shard("b", "1"), shard("c", "1")}
+		choice := newShardChoice(c.now, c.adds, shards, TableNotes{Runs: []NotedRun{c.run}, Pieces: map[string]bool{"a1": true}})
+		got := ""
+		for _, u := range shards {
+			switch {
+			case choice.known[versionOf(u)] != nil:
+				got += "k"
+			case choice.mustCompare(u):
+				got += "s"
+			default:
+				got += "t"
+			}
+		}
+		if got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestAllDamagedFilesAreNamed(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for name, content := range map[string]string{"1.jsonl": "{}\n{\n", "2.jsonl": `{"a": 1}`, "3.jsonl": "{\"a\": 1}\nnothing\n"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	_, err := Build(t.Context(), dir, &volleyv1.Map{Over: "*.jsonl", Typed: true}, BuildOptions{})
+	damage, ok := errors.AsType[*DamageError](err)
+	if !ok || len(damage.Files) != 2 || damage.Files[1].Name != "3.jsonl" {
+		t.Errorf("got %v, want 1.jsonl and 3.jsonl", err)
+	}
+}

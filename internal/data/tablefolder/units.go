@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package tablefolder
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/internal/data/dataset"
+	"github.com/volley-batch/volley/internal/data/destination"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// decodeUnits returns the units in TableRun.units, up to a list that cannot be read.
+func decodeUnits(lists [][]byte) (units []*volleyv1.Unit) {
+	for _, encoded := range lists {
+		list := new(volleyv1.UnitList)
+		if proto.Unmarshal(encoded, list) != nil {
+			break
+		}
+		units = append(units, list.GetUnits()...)
+	}
+	return units
+}
+
+// planUnits gives Options.Spec its records, if the source is planned by unit.
+func planUnits(ctx context.Context, o *Options, l *listing, runs []*run) (err error) {
+	if o.PlanUnits == nil {
+		return nil
+	}
+	notes := dataset.TableNotes{HasRows: len(l.files)+len(l.aside)+len(l.writerParts)+len(runs) > 0, Pieces: map[string]bool{}}
+	for _, r := range runs {
+		if r.spec != nil {
+			notes.Runs = append(notes.Runs, dataset.NotedRun{Map: r.spec.GetSpace().GetMap(), Units: decodeUnits(r.message.GetUnits())})
+		}
+	}
+	if len(notes.Runs) > 0 {
+		if notes.Pieces, err = listStoredPieces(ctx, o.To, runs); err != nil {
+			return err
+		}
+	}
+	o.Spec, err = o.PlanUnits(ctx, notes)
+	return err
+}
+
+// listStoredPieces returns the digests of the pieces that the runs name and the folder has.
+func listStoredPieces(ctx context.Context, to string, runs []*run) (map[string]bool, error) {
+	entries, err := destination.List(ctx, destination.Join(to, identityFolder))
+	sizes := make(map[string]int64, len(entries))
+	for _, e := range entries {
+		if digest, err := hex.DecodeString(strings.TrimSuffix(e.Name, ".ids")); err == nil {
+			sizes[string(digest)] = e.Size
+		}
+	}
+	stored := map[string]bool{}
+	for _, r := range runs {
+		for _, p := range slices.Concat(listPieces(dataOf(r.spec))...) {
+			if sizes[string(p.GetDigest())] == dataset.PieceBytes(p) {
+				stored[string(p.GetDigest())] = true
+			}
+		}
+	}
+	return stored, err
+}
+
+// storeGainedPieces copies the identities and keys of units that a job has just gained. It does not look whether the
+// folder has them, since listing that in every round would cost more.
+func storeGainedPieces(ctx context.Context, o *Options, units []*volleyv1.Unit) error {
+	var pieces []*volleyv1.IdentityPiece
+	for _, u := range units {
+		pieces = append(append(pieces, u.GetIdentities()...), u.GetKeys()...)
+	}
+	return inParallel(ctx, pieces, func(p *volleyv1.IdentityPiece) error {
+		content, err := fetchPiece(ctx, o, p)
+		if err != nil {
+			return fmt.Errorf("copy the identities of the records to %s: %w", o.To, err)
+		}
+		return writeFile(ctx, identityPath(o.To, p), content)
+	})
+}

@@ -1,0 +1,284 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Sources in S3 that are planned by unit, damaged files, and trials with head=."""
+
+import json
+import os
+import random
+import shutil
+import signal
+import subprocess
+import sys
+import threading
+from pathlib import Path
+
+import pandas as pd
+import pytest
+import volley
+from processes import wait_until
+from source_bucket import SourceBucket, to_tar
+from test_batch_histories import is_anybody_in
+
+# The mailbox is a secret, so that its files do not count for reuse.
+SCRIPT = """
+import json, os, signal, sys
+import volley
+
+FACTOR = int(sys.argv[1])
+
+def measure(batch):
+    mailbox = os.environ["MAILBOX"]
+    photos = batch["jpg" if "jpg" in batch else "bytes"]
+    names = batch["__key__" if "jpg" in batch else "file"]
+    with open(f"{mailbox}/calls", "a") as calls:
+        calls.write("".join(f"{name} " for name in names))
+    for name, photo in zip(names, photos):
+        if photo == b"bad":
+            raise ValueError("a bad photo")
+        if os.path.exists(order := f"{mailbox}/kill-{name}"):
+            os.unlink(order)
+            os.kill(os.getppid(), signal.SIGKILL)
+            os.kill(os.getpid(), signal.SIGKILL)
+    return {"size": [FACTOR * len(photo or b"") for photo in photos], "members": [" ".join(batch)] * len(photos)}
+
+job = volley.map_batches(measure, sys.argv[2], to="output", concurrency=2, secrets=["MAILBOX"], **json.loads(sys.argv[3]))
+print(job.progress.total)
+"""
+# With this shard, a source is too large to be copied at submit.
+BALLAST = to_tar({"ballast.jpg": b"1", "ballast.raw": bytes(65 << 20)})
+MANY = 21_000
+
+
+class Project:
+    def __init__(self, bucket, mailbox):
+        self.bucket, self.mailbox, self.shards = bucket, mailbox, {}
+        Path("label.py").write_text(SCRIPT)
+
+    def put_shard(self, name, photos):
+        self.shards[name] = photos
+        self.bucket.put(name, to_tar({f"{key}.jpg": photo for key, photo in photos.items()}))
+
+    def add_shards(self, count, ballast=True):
+        if ballast:
+            self.shards["~.tar"] = {"ballast": b"1"}
+            self.bucket.put("~.tar", BALLAST)
+        for _ in range(count):
+            number = len(self.bucket.objects) + 100
+            self.put_shard(f"{number}.tar", {f"{number}-{n}": b"x" * (number + n) for n in range(5)})
+
+    def start(self, source="s3://photos/*.tar", factor=1, **options):
+        (self.mailbox / "calls").write_text("")
+        self.bucket.bytes_read.clear()
+        command = [sys.executable, "label.py", str(factor), source, json.dumps(options)]
+        return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+
+    def run(self, *args, status=0, **options):
+        script = self.start(*args, **options)
+        self.output, self.errors = script.communicate(timeout=200)
+        assert status is None or script.returncode == status, self.errors
+        wait_until(lambda: not is_anybody_in(Path.cwd()))
+        return self.list_calls()
+
+    def list_calls(self):
+        return sorted((self.mailbox / "calls").read_text().split())
+
+    def lose_state(self):
+        for folder in Path(".volley"), Path.home() / ".cache":
+            subprocess.run(["chmod", "-R", "u+w", folder], stderr=subprocess.DEVNULL)
+            shutil.rmtree(folder, ignore_errors=True)
+
+    def check_table(self, factor=1):
+        table = pd.read_parquet("output")
+        wanted = [(key, factor * len(photo)) for photos in self.shards.values() for key, photo in photos.items() if photo != b"bad"]
+        assert sorted(zip(table["__key__"], table["size"], strict=True)) == sorted(wanted)
+
+
+@pytest.fixture
+def project(tmp_path_factory, monkeypatch):
+    mailbox = tmp_path_factory.mktemp("mailbox")
+    monkeypatch.setenv("MAILBOX", str(mailbox))
+    with SourceBucket(monkeypatch) as bucket:
+        yield Project(bucket, mailbox)
+
+
+def test_each_shard_is_read_once(project):
+    project.add_shards(12)
+    project.put_shard("105-empty.tar", {})
+    project.bucket.put("106-more.tar", to_tar({"more.jpg": b"12", "more.txt": b"a caption"}))
+    project.shards["106-more.tar"] = {"more": b"12"}
+    assert len(project.run()) == 62
+    assert project.output.split() == ["62"]
+    project.check_table()
+    assert "txt" in pd.read_parquet("output").set_index("__key__")["members"]["more"]
+    read_twice = [key for key, (content, _) in project.bucket.objects.items() if project.bucket.bytes_read[key] > len(content)]
+    assert read_twice == ["101.tar"], "only the shard that tells the columns"
+
+    project.lose_state()
+    project.add_shards(1, ballast=False)
+    assert len(project.run()) == 5
+    assert list(project.bucket.bytes_read) == ["115.tar"]
+    project.check_table()
+
+    assert len(project.run(factor=2)) == 67
+    project.check_table(factor=2)
+
+
+def test_exact_and_unit_plans_share_rows(project):
+    project.add_shards(6, ballast=False)
+    assert len(project.run()) == 30
+    project.add_shards(6)
+    assert len(project.run()) == 31
+    project.lose_state()
+    del project.shards["~.tar"], project.bucket.objects["~.tar"]
+    assert project.run() == []
+    project.check_table()
+
+
+def test_damaged_shards_fail_alone(project):
+    project.add_shards(10)
+    whole = dict(project.bucket.objects)
+    for name in "103.tar", "107.tar":
+        project.bucket.put(name, whole[name][0][:1700])
+    project.run(status=1)
+    assert all(text in project.errors for text in ("VolleyError", "103.tar", "107.tar")), project.errors
+    assert len(pd.read_parquet("output")) == 41
+    assert project.run(errors="skip", edition=2027) == []
+    assert "103.tar" in project.errors and "107.tar" in project.errors
+
+    project.bucket.objects.update(whole)
+    project.bucket.put("104.tar", whole["104.tar"][0][:1700])
+    assert len(project.run(errors="skip", edition=2027)) == 10
+    assert "104.tar" in project.errors
+    project.check_table()
+
+
+@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 12))])
+def test_history_of_shards(project, seed):
+    """Without `__url__` a sample may move to any shard."""
+    chance = random.Random(seed)
+    options = {"errors": "skip", "batch": 2} | ({"columns": ["__key__", "jpg"]} if seed % 2 else {})
+    project.add_shards(8)
+    done, made = set(), 0
+    for step in range(5):
+        edits = ["change", "repack", "delete", "add", "spoil", "lose", "kill"]
+        for edit in chance.sample(edits, 3) if step else ["kill"]:
+            name, other = chance.sample(sorted(set(project.shards) - {"~.tar"}), 2)
+            photos, made = project.shards[name], made + 1
+            if edit in ("change", "spoil"):
+                project.put_shard(name, photos | {chance.choice([*photos, f"new{made}"]): b"bad" if edit == "spoil" else b"y" * made})
+            elif edit == "repack":
+                samples = list((photos | project.shards.pop(other)).items())
+                del project.bucket.objects[other]
+                project.put_shard(name, dict(samples[::2]))
+                project.put_shard(f"repacked{made}.tar", dict(samples[1::2]))
+            elif edit == "delete":
+                del project.shards[name], project.bucket.objects[name]
+            elif edit == "add":
+                for n in range(5):
+                    project.put_shard(f"added{made}-{n}.tar", {f"added{made}-{n}": b"z"})
+            elif edit == "lose":
+                project.lose_state()
+            else:
+                project.put_shard(f"fatal{made}.tar", {f"fatal{made}": b"z"})
+                (project.mailbox / f"kill-fatal{made}").touch()
+                project.run(status=None, **options)
+                assert not list(Path().glob("output/*.parquet")) or pd.read_parquet("output")["__key__"].is_unique
+        calls = project.run(**options)
+        project.check_table()
+        place = "" if "columns" in options else None
+        records = {(name if place is None else place, key, photo) for name, photos in project.shards.items() for key, photo in photos.items()}
+        assert not {key for _, key, _ in records & done} & set(calls), "valid rows were computed again"
+        done = {record for record in records if record[2] != b"bad"}
+
+
+def put_objects(bucket):
+    names = [f"{n * 7919 % 400:03}/{n:05}.jpg" for n in range(MANY)]
+    for name in names:
+        bucket.put(name, b"x" * (len(bucket.objects) % 7))
+    bucket.put("007/Thumbs.db", b"litter")
+    return sorted(names)
+
+
+def test_work_begins_during_the_listing_and_survives_a_kill(project):
+    """The function reads no content, which would only take time."""
+    names = put_objects(project.bucket)
+    names += [f"z/{n:05}.jpg" for n in range(MANY)]
+    for name in names[MANY:]:
+        project.bucket.put(name, b"")
+    Path("label.py").write_text(SCRIPT.replace('photos = batch["jpg" if "jpg" in batch else "bytes"]', 'photos = batch["file"]'))
+    may_end = threading.Event()
+    project.bucket.before_listing = lambda key: key > "z/19" and may_end.wait(100) and None
+    script = project.start("s3://photos/", columns=["file"])
+    wait_until(lambda: list(Path().glob("output/*.parquet")))
+    script.send_signal(signal.SIGKILL)
+    script.communicate()
+    wait_until(lambda: not is_anybody_in(Path.cwd()))
+    may_end.set()
+    kept = set(pd.read_parquet("output")["file"])
+
+    project.bucket.before_listing = lambda key: key > "z/19" and 400
+    project.run("s3://photos/", status=1, columns=["file"])
+    assert "the listing broke" in project.errors
+    assert set(pd.read_parquet("output")["file"]) == kept
+
+    project.bucket.before_listing = lambda key: None
+    project.bucket.put(names[0], b"changed")
+    del project.bucket.objects[names.pop(1)]
+    again = {f"s3://photos/{name}" for name in names[1:]} & kept
+    assert not again & set(project.run("s3://photos/", columns=["file"]))
+    assert sorted(pd.read_parquet("output")["file"]) == [f"s3://photos/{name}" for name in names]
+
+
+@pytest.mark.long
+def test_loose_objects_to_the_end(project):
+    names = put_objects(project.bucket)
+    project.bucket.put(names[-1], b"bad")
+    assert set(project.run("s3://photos/**/*.jpg", errors="skip")) == {f"s3://photos/{name}" for name in names}
+    assert names[-1] in project.errors and project.output.split() == [str(MANY)]
+    project.lose_state()
+    project.bucket.put(names[-1], b"mended")
+    assert project.run("s3://photos/**/*.jpg") == [f"s3://photos/{names[-1]}"]
+    assert len(pd.read_parquet("output")) == MANY
+
+
+def count_bytes(batch):
+    return {"size": [len(str(value)) for value in next(iter(batch.values()))]}
+
+
+@pytest.mark.parametrize("kind", ["files", "csv", "parquet", "tar"])
+def test_head_tries_the_first_records_and_drops_no_rows(kind):
+    os.mkdir("data")
+    for n in range(3):
+        frame = pd.DataFrame({"id": [f"{n}-{row}" for row in range(3)], "score": [n or 1, 2, 2.5 if n == 2 else 3]})
+        if kind == "files":
+            for name in frame["id"]:
+                Path(f"data/{name}.jpg").write_text(name)
+        elif kind == "tar":
+            Path(f"data/{n}.tar").write_bytes(to_tar({f"{name}.jpg": b"x" for name in frame["id"]}))
+        elif kind == "csv":
+            frame.to_csv(f"data/{n}.csv", index=False)
+        else:
+            frame.astype({"score": float}).to_parquet(f"data/{n}.parquet")
+    column = {"files": "stem", "tar": "__key__"}.get(kind, "id")
+    volley.map_batches(count_bytes, "data", to="output", head=4, concurrency=1)
+    assert sorted(pd.read_parquet("output")[column]) == ["0-0", "0-1", "0-2", "1-0"]
+    assert volley.map_batches(count_bytes, "data", to="output", concurrency=1).progress.reused == 4
+    assert volley.map_batches(count_bytes, "data", to="output", head=2, concurrency=1).progress.total == 2
+    assert len(pd.read_parquet("output")) == 9
+
+
+def test_damaged_files_of_a_small_source():
+    os.mkdir("data")
+    for n in range(4):
+        pd.DataFrame({"id": [n]}).to_parquet(f"data/{n}.parquet")
+    volley.map_batches(count_bytes, "data/[0-2].parquet", to="output", concurrency=1)
+    for n in 1, 2:
+        os.truncate(f"data/{n}.parquet", 100)
+    with pytest.raises(volley.VolleyError, match=r"(?s)1\.parquet.*2\.parquet"):
+        volley.map_batches(count_bytes, "data/*.parquet", to="output", concurrency=1)
+    assert len(pd.read_parquet("output")) == 3
+    with pytest.raises(volley.VolleyError, match=r"(?s)1\.parquet.*2\.parquet") as refusal:
+        volley.map_batches(count_bytes, "data/*.parquet", to="output", errors="skip", concurrency=1)
+    assert refusal.value.status == 2
+    assert sorted(pd.read_parquet("output")["id"]) == [0, 1, 2, 3]
+    job = volley.map_batches(count_bytes, "data/*.parquet", to="output", errors="skip", edition=2027, concurrency=1)
+    assert "damaged-file" in [warning.kind for warning in job.warnings]

@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package sharding
+
+import volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+
+// MaxRecordsInUnits bounds the records of a map with DataSet.units. The coordinator needs a few bits for each.
+const MaxRecordsInUnits = 1 << 30
+
+// TasksOfUnit returns how many tasks a unit has that a job has gained. u is nil for a shard that is still unread.
+func TasksOfUnit(u *volleyv1.Unit) uint64 {
+	if u.GetRecordsPerTask() == 0 || u.GetRecords() == 0 {
+		return 1
+	}
+	return (u.GetRecords()-1)/u.GetRecordsPerTask() + 1
+}
