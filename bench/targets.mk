@@ -88,10 +88,17 @@ bench-warm: build ## Compare warm programs with multiprocessing.Pool and Dask, i
 	@$(call bench-packages,'dask[distributed]==2026.8.0')
 	$(BENCH_PYTHON) -B bench/warm/compare.py $(WARM)
 
+BATCH_PACKAGES = cloudpickle==3.1.3 daft==0.7.26 numpy==2.4.6 pandas==3.1.2 psutil==7.2.2 pyarrow==25.0.1 'ray[data]==2.61.0'
+
 .PHONY: bench-batches
 bench-batches: build ## Time volley.map_batches beside a process pool, Daft and Ray Data (Linux; BATCHES='rows --kind masks', gpu, plan)
-	@$(call bench-packages,cloudpickle==3.1.3 daft==0.7.26 numpy==2.4.6 pandas==3.1.2 psutil==7.2.2 pyarrow==25.0.1 'ray[data]==2.61.0')
+	@$(call bench-packages,$(BATCH_PACKAGES))
 	PYTHONPATH='$(CURDIR)/python/src' $(ONLY_LOOPBACK) $(BENCH_PYTHON) bench/batches/batch_times.py $(BATCHES)
+
+.PHONY: bench-sources
+bench-sources: $(if $(VOLLEY_BINARY),,build) ## Measure volley.map_batches on large sources in a stand-in for S3 (Linux; SOURCES='start --rounds 5', shards, days)
+	@$(call bench-packages,$(BATCH_PACKAGES))
+	PYTHONPATH='$(CURDIR)/python/src' $(ONLY_LOOPBACK) $(BENCH_PYTHON) bench/batches/source_costs.py $(or $(SOURCES),start)
 
 .PHONY: bench-functions
 bench-functions: build ## Time volley.map with a slow model beside Pool, joblib, Dask and Ray (FUNCTIONS='--items 1000 --rounds 1')

@@ -107,6 +107,17 @@ def run_daft(kind: str) -> None:
     frame.with_column("value", function(daft.col("id"))).write_parquet("output")
 
 
+def start_ray(home: str) -> Any:
+    """Return the module `ray`, with a cluster that keeps its files in `home`."""
+    # Without this file in its home, Ray asks the metadata services of three clouds, even if statistics are off.
+    Path(home, "ray_bootstrap_config.yaml").write_text("{}")
+    os.environ.update(HOME=home, RAY_USAGE_STATS_ENABLED="0", RAY_DATA_DISABLE_PROGRESS_BARS="1")
+    import ray
+
+    ray.init(include_dashboard=False, logging_level="error", _node_ip_address="127.0.0.1", _temp_dir=home)
+    return ray
+
+
 def run_ray(kind: str) -> None:
     def add_values(table: Any) -> Any:
         if kind == "files":
@@ -114,12 +125,7 @@ def run_ray(kind: str) -> None:
         return table.append_column("value", predict_lists(kind, table["id"].to_numpy()))
 
     with tempfile.TemporaryDirectory() as home:
-        # Without this file in its home, Ray asks the metadata services of three clouds, even if statistics are off.
-        Path(home, "ray_bootstrap_config.yaml").write_text("{}")
-        os.environ.update(HOME=home, RAY_USAGE_STATS_ENABLED="0", RAY_DATA_DISABLE_PROGRESS_BARS="1")
-        import ray
-
-        ray.init(include_dashboard=False, logging_level="error", _node_ip_address="127.0.0.1", _temp_dir=home)
+        ray = start_ray(home)
         source = os.path.abspath("input")
         data = ray.data.read_binary_files(source, include_paths=True) if kind == "files" else ray.data.read_parquet(source)
         labelled = data.map_batches(add_values, batch_size=BATCH_ROWS[kind], batch_format="pyarrow")
