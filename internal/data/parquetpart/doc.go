@@ -4,7 +4,7 @@
 //
 // [Part.Rewrite] writes a file again with fewer rows, or with the wider types of a [CommonSchema]. Row groups that do not
 // change are copied as bytes, unless they have encodings that some common reader refuses. A [RowReader] and a [Writer] move
-// single rows, in any order.
+// single rows, in any order. A [Merger] puts the row groups of several files into one, whose footer lists them as members.
 //
 // Footers, encodings and codecs are those of parquet-go. Its readers and writers are not used: they drop types such
 // as float16, take 24 bytes for each element of an array, and decode a page at once, which may have 10⁸ elements of masks.

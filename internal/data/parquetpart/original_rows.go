@@ -18,15 +18,22 @@ const (
 	createdBy       = "volley"
 )
 
-// decodeOriginalRows believes the key only in files of this package: other programs carry metadata from their input
-// to their output.
-func decodeOriginalRows(footer *format.FileMetaData) (*sharding.Set, error) {
-	at := slices.IndexFunc(footer.KeyValueMetadata, func(pair format.KeyValue) bool { return pair.Key == originalRowsKey })
+// findOwnNote believes a key only in files of this package: other programs carry metadata from their input to their output.
+func findOwnNote(footer *format.FileMetaData, key string) (value string, ok bool) {
+	at := slices.IndexFunc(footer.KeyValueMetadata, func(pair format.KeyValue) bool { return pair.Key == key })
 	if at < 0 || footer.CreatedBy != createdBy {
+		return "", false
+	}
+	return footer.KeyValueMetadata[at].Value, true
+}
+
+func decodeOriginalRows(footer *format.FileMetaData) (*sharding.Set, error) {
+	note, ok := findOwnNote(footer, originalRowsKey)
+	if !ok || note == mergedMark {
 		return sharding.NewSet(sharding.Run{Count: uint64(footer.NumRows)}), nil
 	}
 	rows := &sharding.Set{}
-	encoded, err := base64.StdEncoding.DecodeString(footer.KeyValueMetadata[at].Value)
+	encoded, err := base64.StdEncoding.DecodeString(note)
 	if err != nil || rows.UnmarshalBinary(encoded) != nil || rows.Len() != uint64(footer.NumRows) {
 		return nil, fmt.Errorf("%w: %s does not fit its rows", errDamaged, originalRowsKey)
 	}

@@ -26,7 +26,7 @@ const (
 
 var errDamaged = errors.New("the Parquet file is damaged")
 
-// Part is a Parquet file.
+// Part is a Parquet file, or a member of a merged one.
 type Part struct {
 	file   *io.SectionReader
 	footer format.FileMetaData
@@ -34,6 +34,9 @@ type Part struct {
 	// groups has the rows of each row group.
 	groups       []sharding.Run
 	originalRows *sharding.Set
+	// members is nil unless the file is merged. firstRow is where a member begins in such a file.
+	members  *MemberList
+	firstRow uint64
 }
 
 // Open reads the footer of a file of so many bytes.
@@ -58,8 +61,32 @@ func Open(file io.ReaderAt, size int64) (_ *Part, err error) {
 	if first != p.Rows() {
 		return nil, errDamaged
 	}
+	p.members, err = decodeMembers(&p.footer)
+	if err != nil {
+		return nil, err
+	}
 	p.originalRows, err = decodeOriginalRows(&p.footer)
 	return p, err
+}
+
+// Members returns nil unless a Merger has written the file. The list must not be changed.
+func (p *Part) Members() *MemberList { return p.members }
+
+// OpenMember returns one of the Members as a part of its own. It reads nothing, and is safe for concurrent use.
+func (p *Part) OpenMember(m Member) (_ *Part, err error) {
+	defer recoverDamage(&err)
+	member := &Part{file: p.file, footer: p.footer, originalRows: new(sharding.Set), firstRow: p.groups[m.FirstGroup].First}
+	member.footer.RowGroups = p.footer.RowGroups[m.FirstGroup:m.EndGroup]
+	member.footer.NumRows = 0
+	for _, g := range p.groups[m.FirstGroup:m.EndGroup] {
+		member.groups = append(member.groups, sharding.Run{First: g.First - member.firstRow, Count: g.Count})
+		member.footer.NumRows += int64(g.Count)
+	}
+	if member.originalRows.UnmarshalBinary(m.OriginalRows) != nil || member.originalRows.Len() != member.Rows() {
+		return nil, fmt.Errorf("%w: %s does not fit its rows", errDamaged, membersKey)
+	}
+	member.schema, err = newSchema(storedSchemaOf(&member.footer))
+	return member, err
 }
 
 // recoverDamage turns a panic into an error. The decoders, also those of the libraries, trust the offsets in a file.
@@ -100,6 +127,9 @@ func (p *Part) OriginalRows() *sharding.Set { return p.originalRows }
 // Content returns the bytes of the file.
 func (p *Part) Content() *io.SectionReader { return p.file }
 
+// FirstRowInContent is 0 unless the part is a member of a merged file.
+func (p *Part) FirstRowInContent() uint64 { return p.firstRow }
+
 // Schema returns the types of the columns.
 func (p *Part) Schema() *Schema { return p.schema }
 
@@ -132,19 +162,33 @@ func (p *Part) Rewrite(ctx context.Context, out io.Writer, keep *sharding.Set, t
 	if last, ok := keep.Max(); ok && last >= p.Rows() {
 		return fmt.Errorf("row %d is to be kept, but the file has %d rows", last, p.Rows())
 	}
-	if to == nil || to.Equal(p.schema) {
-		to = p.schema
-	}
-	r, err := NewRowReader(p, to)
-	if err != nil {
-		return err
-	}
+	to = p.chooseSchema(to)
 	note, err := encodeOriginalRows(p.originalRows, keep)
 	if err != nil {
 		return err
 	}
 	w := NewWriter(out, to.withMetadataOf(p.schema))
 	w.footer.Metadata = append(w.footer.Metadata, note)
+	if err := p.copyRows(ctx, w, keep, to); err != nil {
+		return err
+	}
+	return w.Close()
+}
+
+// chooseSchema prefers the part's own, with its metadata, to an equal one.
+func (p *Part) chooseSchema(to *Schema) *Schema {
+	if to == nil || to.Equal(p.schema) {
+		return p.schema
+	}
+	return to
+}
+
+// copyRows leaves no rows pending in w.
+func (p *Part) copyRows(ctx context.Context, w *Writer, keep *sharding.Set, to *Schema) error {
+	r, err := NewRowReader(p, to)
+	if err != nil {
+		return err
+	}
 	for g, rows := range p.groups {
 		keepsAllRows := rows.Count > 0 && keep.ContainsRange(rows.First, rows.Count)
 		if keepsAllRows && r.changesNoPage() && !groupHasRareEncodings(p.footer.RowGroups[g]) {
@@ -156,7 +200,7 @@ func (p *Part) Rewrite(ctx context.Context, out io.Writer, keep *sharding.Set, t
 			return err
 		}
 	}
-	return w.Close()
+	return nil
 }
 
 func rewriteRowGroup(ctx context.Context, w *Writer, r *RowReader, group int, keep iter.Seq[sharding.Run]) error {

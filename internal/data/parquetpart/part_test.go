@@ -4,6 +4,7 @@ package parquetpart
 
 import (
 	"bytes"
+	"encoding/base64"
 	"fmt"
 	"io"
 	"os"
@@ -95,6 +96,42 @@ func TestRewriteKeepsRowsAndTypes(t *testing.T) {
 			}
 			checkRows(t, rewrite(t, p, runs(), nil), nil)
 		})
+	}
+}
+
+func TestMergedFileGivesItsMembersBack(t *testing.T) {
+	t.Parallel()
+	for _, writer := range []string{"pyarrow", "pyarrow_v2", "polars", "duckdb"} {
+		whole := openFixture(writer)
+		parts := []*Part{whole, rewrite(t, whole, runs(1, 3, 8, 2), nil), whole}
+		var file bytes.Buffer
+		merger := NewMerger(&file, nil, 1)
+		var all []string
+		for n, p := range parts {
+			if err := merger.Add(t.Context(), p, uint64(n), 0); err != nil {
+				t.Fatal(err)
+			}
+			all = append(all, rowsAsJSON(p)...)
+		}
+		if err := merger.Close(); err != nil {
+			t.Fatal(err)
+		}
+		merged := openBytes(file.Bytes())
+		checkRows(t, merged, all)
+		for n, m := range merged.Members().Members {
+			alone := rewrite(t, must(merged.OpenMember(m)), nil, nil)
+			checkRows(t, alone, rowsAsJSON(parts[n]))
+			if alone.Members() != nil || !alone.OriginalRows().Equal(parts[n].OriginalRows()) || !alone.schema.MayShareFileWith(whole.schema) {
+				t.Errorf("%s: member %d has become another part", writer, n)
+			}
+		}
+	}
+}
+
+func TestOlderProgramsCannotDecodeTheMarkOfAMergedFile(t *testing.T) {
+	t.Parallel()
+	if _, err := base64.StdEncoding.DecodeString(mergedMark); err == nil {
+		t.Error("they might take it for one part")
 	}
 }
 

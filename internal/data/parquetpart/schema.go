@@ -69,6 +69,14 @@ func ConcatSchemas(schemas ...*Schema) *Schema {
 // Equal reports whether readers see the same columns in both, in the same order and with the same types.
 func (s *Schema) Equal(other *Schema) bool { return s.root.hasTypeOf(other.root) }
 
+// MayShareFileWith reports whether one footer can stand for both, since they differ in no type and no key of a user.
+func (s *Schema) MayShareFileWith(other *Schema) bool {
+	ownKeys := func(of *Schema) []format.KeyValue {
+		return slices.DeleteFunc(slices.Clone(of.metadata), describesColumns)
+	}
+	return s.Equal(other) && s.isPlain == other.isPlain && slices.Equal(ownKeys(s), ownKeys(other))
+}
+
 // HasColumn reports whether a column has that name.
 func (s *Schema) HasColumn(name string) bool { return s.root.matchingChild(0, name) != nil }
 

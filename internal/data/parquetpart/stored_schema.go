@@ -19,7 +19,7 @@ type storedSchema struct {
 }
 
 func storedSchemaOf(footer *format.FileMetaData) *storedSchema {
-	isAboutRows := func(pair format.KeyValue) bool { return pair.Key == originalRowsKey }
+	isAboutRows := func(pair format.KeyValue) bool { return pair.Key == originalRowsKey || pair.Key == membersKey }
 	s := &storedSchema{Elements: footer.Schema, Metadata: slices.DeleteFunc(slices.Clone(footer.KeyValueMetadata), isAboutRows)}
 	for _, g := range footer.RowGroups {
 		if s.Values == nil {
