@@ -65,7 +65,7 @@ func (v *jsonValues) newReader(p *parquetpart.Part) (rowReader, error) {
 		}
 	}
 	return func(position uint64) ([]byte, error) {
-		if err := r.Seek(position); err != nil {
+		if err := r.Seek(p.FirstRowInContent() + position); err != nil {
 			return nil, err
 		}
 		return r.Next()

@@ -16,6 +16,7 @@
 // # Parts that tasks write
 //
 //	part-RECORD-ID-CHECKSUM.parquet  a published part: its first record, its id, a checksum of its size and end
+//	part-RECORD-18446744….parquet    a merged file, with several parts
 //	_volley/staged/JOB-ID.staged     a part on its way there
 //	_volley/owner.json               the job's name and Owner
 //	_volley/publisher.json           the job that may change the table
@@ -37,7 +38,7 @@
 //
 // A file enters the table only by a move, and only when receipts name all its rows. A rewritten part is staged before
 // the old file is removed, and moved after that. So each row is always in some file, and in at most one that readers
-// find. Time and memory grow with the parts and their runs of rows.
+// find, except while a merged file replaces others. Time and memory grow with the parts and their runs of rows.
 //
 // The publisher that has started last has the table, and any other stops at its next step. A job never replaces the
 // table of a newer job of its cluster. Each kind of writer sets the other's parts aside, if they have the same owner.
@@ -58,8 +59,8 @@
 // That reads the keys of the whole table, and holds 8 bytes for each of its own records. Each job that adds leaves a run,
 // so their small files are copied into one bundle (updateBundle in run_cache.go). Like the index, it only spares requests.
 //
-// Rows that leave the table become a file of their own, with a new id, so that no part is ever merged. A later run or
-// [Restore] moves that file back. splitExpired in aside.go says for how long it is kept.
+// Rows that leave the table become a file of their own, with a new id, so that no two files of a part are ever joined. A later
+// run or [Restore] moves that file back. splitExpired in aside.go says for how long it is kept.
 //
 // # Files that belong to rows
 //
@@ -78,6 +79,20 @@
 //
 // Both checks read all lists, and sort 29 bytes for each file in a temporary file (pathSorter in path_sorter.go). A submit
 // also asks the file system for each local file, and lists the prefixes in S3.
+//
+// # Merged files
+//
+// A merged file has the row groups of several parts, byte for byte, and its footer lists their ids and rows. A scan puts
+// these members in the file's place, so receipts, runs and inventories are the same with and without a merge. Older
+// programs cannot decode that footer, and so refuse the table. mergeRule in merge_plan.go says which files are merged.
+//
+// The new file is staged, listed in the manifest and published, and then the old ones are deleted (replaceFiles in
+// merger.go). So readers never miss a row, but find some twice if that is killed. The next publisher chooses for each
+// part the file that was merged last, and removes the others. If a user has changed one of the two by then, the
+// user's version stays, and the other's rows are set aside (listDoubledInChanged in listing.go).
+//
+// A member that loses rows is copied out, to a staged file and one that is set aside. The same step as in a merge then
+// replaces the merged file by one with the other members. So one changed record rewrites up to 128 MiB.
 //
 // # Files that a user has changed
 //

@@ -17,7 +17,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -185,24 +184,60 @@ func (l *forgetfulLab) encodePart(table []keyedRow) []byte {
 // publish lets a new publisher take so many steps, and reports whether it has finished.
 func (l *forgetfulLab) publish(j *plannedJob, steps int64) bool {
 	l.Helper()
-	var taken atomic.Int64
 	o := j.options
-	o.CheckLease = func(context.Context) error {
-		if taken.Add(1) > steps {
-			return errKilled
-		}
-		return nil
-	}
+	o.CheckLease = killAfter(steps)
 	p := NewPublisher(o)
 	l.must(p.AddRows(j.message))
 	err := p.Publish(l.Context())
 	if err == nil {
 		err = p.Finish(l.Context())
 	}
-	if !errors.Is(err, errKilled) {
-		l.must(err)
+	return l.noteEndOfPublisher(err)
+}
+
+// compact lets Compact take so many steps, and reports whether it has finished. Readers find the same rows after each.
+func (l *forgetfulLab) compact(steps int64) bool {
+	l.Helper()
+	before := l.user.readTable()
+	changed := l.user.readChangedParts()
+	_, err := compactWith(l.Context(), l.to, killAfter(steps))
+	if errors.Is(err, ErrNoTable) {
+		return true
 	}
-	return err == nil
+	isDone := l.noteEndOfPublisher(err)
+	l.wantRows(before)
+	l.readRecords()
+	isNew := func(r keyedRow) bool { return !slices.Contains(before, r) }
+	if slices.ContainsFunc(l.user.readTable(), isNew) || !slices.Equal(changed, l.user.readChangedParts()) {
+		l.Fatalf("job %d: a merge has added rows, or touched a changed part", l.job)
+	}
+	return isDone
+}
+
+// compactOrEdit does one or both, and returns what the table has then.
+func (l *forgetfulLab) compactOrEdit(rng *rand.Rand, table records) records {
+	switch rng.IntN(4) {
+	case 0:
+		steps := int64(1)
+		for !l.compact(steps) {
+			steps++
+		}
+	case 1:
+		l.compact(3 + rng.Int64N(8))
+	}
+	if !l.mayHaveDoubles {
+		l.user.editTable(rng, table)
+		return table
+	}
+	switch parts := l.user.listParts(); rng.IntN(3) {
+	case 0:
+		l.user.merge(parts[rng.IntN(len(parts))])
+	case 1:
+		l.user.remove(parts[rng.IntN(len(parts))])
+		left := l.readRecords()
+		maps.DeleteFunc(table, func(key, content uint64) bool { return content%3 > 0 && left[key] != content })
+	}
+	return table
 }
 
 func (l *forgetfulLab) run(source records, adds bool) *plannedJob {
@@ -217,10 +252,15 @@ func (l *forgetfulLab) readRecords() records {
 	l.Helper()
 	table := records{}
 	seen := map[keyedRow]bool{}
+	exact := map[keyedRow]bool{}
 	for _, r := range l.user.readTable() {
 		if r.Key == ownKey {
 			continue
 		}
+		if l.mayHaveDoubles && exact[r] {
+			continue
+		}
+		exact[r] = true
 		r.Version = 0
 		if content, ok := table[r.Key]; seen[r] || (ok && content != r.Content) {
 			l.Fatalf("job %d: the record %d is there twice", l.job, r.Key)
@@ -263,10 +303,19 @@ func (l *forgetfulLab) runRandomHistory(seed uint64, jobs int) {
 		if rng.IntN(6) == 0 {
 			table = l.changeWriter(rng, table)
 		}
-		l.user.editTable(rng, table)
+		table = l.compactOrEdit(rng, table)
+		if seed%4 == 3 { // so that the index and the bundle count
+			l.waitForVersions()
+		}
+		l.compacts = rng.IntN(2) == 0
 		source := drawSource(rng)
 		adds := rng.IntN(3) > 0
 		before := table
+		var doubled records
+		if l.mayHaveDoubles { // rows are not counted then
+			doubled = table
+			before = nil
+		}
 		rowsBefore := l.user.readTable()
 		changedBefore := l.user.readChangedParts()
 		left := l.user.withoutWholeFiles(table, source)
@@ -282,7 +331,7 @@ func (l *forgetfulLab) runRandomHistory(seed uint64, jobs int) {
 				table[key] = content
 			}
 		}
-		if rng.IntN(4) == 0 && !l.publish(j, rng.Int64N(12)) { // its coordinator is lost, and the user runs it again
+		if rng.IntN(4) == 0 && !l.publish(j, rng.Int64N(24)) { // its coordinator is lost, and the user runs it again
 			published := l.user.withoutWholeFiles(l.readRecords(), source)
 			j = l.submit(source, adds)
 			for _, key := range j.computed {
@@ -294,6 +343,11 @@ func (l *forgetfulLab) runRandomHistory(seed uint64, jobs int) {
 		}
 		for steps := int64(1); !l.publish(j, steps); steps += 1 + rng.Int64N(4) {
 			l.readRecords()
+		}
+		for key, content := range l.readRecords() { // a killed job may keep the other copy of a changed part's rows
+			if _, ok := table[key]; !ok && adds && doubled[key] == content {
+				table[key] = content
+			}
 		}
 		l.wantRecords(table)
 		if before == nil {

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
+	"slices"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -21,11 +22,19 @@ type index struct {
 	Schemas [][]byte `json:"schemas"`
 }
 
-// indexEntry has fields of partFile. Schema is a position in index.Schemas.
+// indexEntry has fields of partFile. Parts has one element unless the file is merged, and so has a Generation.
 type indexEntry struct {
-	Version          string `json:"version"`
-	Checksum         string `json:"checksum"`
-	TailHash         uint64 `json:"tailHash"`
+	Version    string        `json:"version"`
+	Checksum   string        `json:"checksum"`
+	TailHash   uint64        `json:"tailHash"`
+	Generation uint64        `json:"generation,omitempty"`
+	Parts      []indexedPart `json:"parts"`
+}
+
+// indexedPart has fields of partFile. Schema is a position in index.Schemas.
+type indexedPart struct {
+	ID               uint64 `json:"id"`
+	FirstRecord      uint64 `json:"firstRecord"`
 	Rows             []byte `json:"rows"`
 	Schema           int    `json:"schema"`
 	HasRareEncodings bool   `json:"rareEncodings,omitempty"`
@@ -36,18 +45,19 @@ func encodeIndex(files []*partFile) []byte {
 	x := index{Files: map[string]indexEntry{}}
 	positions := map[*footerSchema]int{}
 	for _, f := range files {
-		if f.rows == nil || f.version == "" {
+		if f.parts()[0].rows == nil || f.version == "" {
 			continue
 		}
-		if _, ok := positions[f.footerSchema]; !ok {
-			positions[f.footerSchema] = len(x.Schemas)
-			x.Schemas = append(x.Schemas, f.footerSchema.encoded)
+		entry := indexEntry{Version: f.version, Checksum: f.checksum, TailHash: f.tailHash, Generation: f.generation}
+		for _, part := range f.parts() {
+			if _, ok := positions[part.footerSchema]; !ok {
+				positions[part.footerSchema] = len(x.Schemas)
+				x.Schemas = append(x.Schemas, part.footerSchema.encoded)
+			}
+			rows, _ := part.rows.MarshalBinary() // never fails
+			entry.Parts = append(entry.Parts, indexedPart{part.id, part.firstRecord, rows, positions[part.footerSchema], part.hasRareEncodings})
 		}
-		rows, _ := f.rows.MarshalBinary() // never fails
-		x.Files[f.name()] = indexEntry{
-			Version: f.version, Checksum: f.checksum, TailHash: f.tailHash,
-			Rows: rows, Schema: positions[f.footerSchema], HasRareEncodings: f.hasRareEncodings,
-		}
+		x.Files[f.name()] = entry
 	}
 	content, _ := json.Marshal(x) // never fails
 	return compress(content)
@@ -65,18 +75,41 @@ func decodeIndex(encoded []byte) *index {
 // complete stands in for readFooter, and reports whether it could.
 func (x *index) complete(f *partFile, schemas *schemaSet) bool {
 	entry := x.Files[f.name()]
-	if f.version == "" || entry.Version != f.version || uint(entry.Schema) >= uint(len(x.Schemas)) {
+	if f.version == "" || entry.Version != f.version {
 		return false
 	}
-	rows := new(sharding.Set)
-	schema, err := schemas.decode(x.Schemas[entry.Schema])
-	if err != nil || rows.UnmarshalBinary(entry.Rows) != nil {
+	var parts []*partFile
+	for _, indexed := range entry.Parts {
+		parts = append(parts, x.decodePart(indexed, schemas))
+	}
+	if len(parts) == 0 || slices.Contains(parts, nil) {
 		return false
 	}
 	f.checksum = entry.Checksum
 	f.tailHash = entry.TailHash
-	f.setContent(rows, schema, entry.HasRareEncodings)
+	f.generation = entry.Generation
+	if entry.Generation == 0 {
+		f.setContent(parts[0].rows, parts[0].footerSchema, parts[0].hasRareEncodings)
+	} else {
+		f.members = parts
+		f.updateMembers()
+	}
 	return true
+}
+
+// decodePart returns nil for what this program does not understand.
+func (x *index) decodePart(indexed indexedPart, schemas *schemaSet) *partFile {
+	if uint(indexed.Schema) >= uint(len(x.Schemas)) {
+		return nil
+	}
+	rows := new(sharding.Set)
+	schema, err := schemas.decode(x.Schemas[indexed.Schema])
+	if err != nil || rows.UnmarshalBinary(indexed.Rows) != nil {
+		return nil
+	}
+	part := &partFile{id: indexed.ID, firstRecord: indexed.FirstRecord}
+	part.setContent(rows, schema, indexed.HasRareEncodings)
+	return part
 }
 
 // compress also adds a checksum.

@@ -25,7 +25,7 @@ const (
 
 // listing is what the folder of a table has.
 type listing struct {
-	// files are the parts of tasks, the published ones first.
+	// files are the parts of tasks, the published ones first. scanTable puts the members of merged files in their place.
 	files []*partFile
 	// aside are as listAside returns them. Only readAsideFooters completes them.
 	aside []*partFile
@@ -73,11 +73,26 @@ func (l *listing) listPublished() []*partFile {
 // listInTable also returns the staged files of parts that have no published one, as after a kill during a rewrite.
 func (l *listing) listInTable() []*partFile {
 	published := indexFiles(l.listPublished())
-	readable := slices.DeleteFunc(slices.Concat(l.files, l.aside), func(f *partFile) bool { return f.countRows() == 0 })
-	changed := collectRows(l.manifest.listOriginals(readable)) // the user's version takes their place
+	changed := l.listRowsOfChangedFiles() // the user's version takes their place
 	return slices.DeleteFunc(slices.Clone(l.files), func(f *partFile) bool {
 		return !f.isPublished && (len(published[f.id]) > 0 || !f.positionsOf(changed.ofPart(f.id)).Empty())
 	})
+}
+
+// listRowsOfChangedFiles leaves out the rows that another file has kept in the table when the changed one left it.
+func (l *listing) listRowsOfChangedFiles() rowSets {
+	all := rowSets{}
+	for _, f := range listWhole(slices.Concat(l.files, l.aside)) {
+		entry := l.manifest.Parts[f.whole.name]
+		rows := entry.Rows.clone()
+		if f.aside != nil {
+			rows.subtract(entry.Doubled)
+		}
+		if f.countRows() > 0 {
+			all.union(rows)
+		}
+	}
+	return all
 }
 
 // listResurfaced returns the rows that are in the table although a run has dropped them, as after a newer copy of
@@ -92,7 +107,24 @@ func (l *listing) listResurfaced() rowSets {
 			found.ofPart(f.aside.origin).Union(both)
 		}
 	}
+	found.union(l.listDoubledInChanged())
 	return found
+}
+
+// listDoubledInChanged returns the rows that a killed merge has left in two files, one of which a user has changed since.
+func (l *listing) listDoubledInChanged() rowSets {
+	doubled := rowSets{}
+	published := indexFiles(l.listPublished())
+	for _, changed := range listWhole(l.files) {
+		for id, rows := range l.manifest.Parts[changed.whole.name].Rows {
+			for _, f := range published[id] {
+				if changed.whole.rows > 0 && (changed.hasMergedName() || f.mergedIn != nil) {
+					doubled.union(rowSets{id: rows}.intersection(f.listRows()))
+				}
+			}
+		}
+	}
+	return doubled
 }
 
 // readAsideFooters is readFooters for the rows that were set aside.
@@ -138,6 +170,7 @@ func scanTable(ctx context.Context, to string, known []*partFile, schemas *schem
 		}
 		known = l.files
 	}
+	l.files = listPartsOf(l.files)
 	return l, nil
 }
 
@@ -145,7 +178,7 @@ func scanTable(ctx context.Context, to string, known []*partFile, schemas *schem
 func (l *listing) readFooters(ctx context.Context, known []*partFile, schemas *schemaSet) error {
 	byPath := make(map[string]*partFile, len(known))
 	for _, f := range known {
-		byPath[f.path] = f
+		byPath[f.path] = f.file()
 	}
 	err := inParallel(ctx, l.files, func(f *partFile) error {
 		if f.whole != nil { // it was set aside, and its name says enough
@@ -154,6 +187,7 @@ func (l *listing) readFooters(ctx context.Context, known []*partFile, schemas *s
 		if before := byPath[f.path]; before != nil && before.isUnchanged(ctx, f) {
 			before.version = f.version
 			*f = *before
+			f.updateMembers()
 			return nil
 		}
 		if l.manifest.index.complete(f, schemas) {

@@ -41,6 +41,8 @@ type manifestEntry struct {
 	Checksum string `json:"checksum"`
 	// Rows are those that the file has, or that a changed file stands for.
 	Rows rowSets `json:"rows"`
+	// Doubled are the rows of a changed file that another file has had at the same time, as after a killed merge.
+	Doubled rowSets `json:"doubled,omitempty"`
 	// IsForeign marks a user's own file, which only has the name of a part.
 	IsForeign bool `json:"foreign,omitempty"`
 }
@@ -115,10 +117,11 @@ func (m *manifest) update(l *listing, runs []*run) {
 	}
 	maps.DeleteFunc(m.WholeBefore, func(drop int64, _ []string) bool { return !drops[drop] })
 	var changed []*partFile
-	for _, f := range l.listPublished() {
+	published := listFilesOf(l.listPublished())
+	for _, f := range published {
 		switch entry := before.Parts[f.name()]; {
 		case f.whole == nil:
-			m.Parts[f.name()] = manifestEntry{Checksum: f.checksum, Rows: rowSets{f.id: f.rows}}
+			m.enterFile(f.name(), f)
 		case entry.Checksum == f.checksum:
 			m.Parts[f.name()] = entry
 		default:
@@ -129,10 +132,16 @@ func (m *manifest) update(l *listing, runs []*run) {
 		m.enterChangedParts(changed, &before, runs)
 		m.enterMergedParts(changed, m.findVanishedRows(l, &before, runs))
 	}
+	m.enterDoubledRows(l)
 	m.Absent = m.findVanishedRows(l, &before, nil)
 	m.Absent.union(before.Absent)
 	m.Absent.subtract(collectListedRows(m.Parts))
-	m.EncodedIndex = encodeIndex(slices.Concat(l.listPublished(), l.aside))
+	m.EncodedIndex = encodeIndex(slices.Concat(published, l.aside))
+}
+
+// enterFile takes a file as Volley has made it, and its name in the table.
+func (m *manifest) enterFile(name string, f *partFile) {
+	m.Parts[name] = manifestEntry{Checksum: f.checksum, Rows: f.listRows()}
 }
 
 // outdateAbsentRows applies a finished job or restore to the absent rows, so that no record is doubled when they return.
@@ -170,7 +179,7 @@ func (m *manifest) enterChangedParts(changed []*partFile, before *manifest, runs
 		entry, isListed := before.Parts[f.name()]
 		if !isListed {
 			entry.Rows = rowSets{f.id: named.ofPart(f.id)}
-			entry.IsForeign = areAllPartsKnown && entry.Rows.countRows() == 0
+			entry.IsForeign = areAllPartsKnown && entry.Rows.countRows() == 0 && !f.hasMergedName()
 		}
 		left := entry.Rows.clone()
 		left.subtract(dropped)
@@ -179,6 +188,17 @@ func (m *manifest) enterChangedParts(changed []*partFile, before *manifest, runs
 		}
 		entry.Checksum = f.checksum
 		m.Parts[f.name()] = entry
+	}
+}
+
+func (m *manifest) enterDoubledRows(l *listing) {
+	doubled := l.listDoubledInChanged()
+	for _, f := range listWhole(l.files) {
+		entry := m.Parts[f.whole.name]
+		both := entry.Rows.intersection(doubled)
+		both.union(entry.Doubled)
+		entry.Doubled = both
+		m.Parts[f.whole.name] = entry
 	}
 }
 

@@ -69,6 +69,20 @@ func (h *partHasher) store(ctx context.Context, to string, part uint64) error {
 	return writeDigest(ctx, digestPath(to, part, hashTail(h.size, h.tail)), h.digest())
 }
 
+// writeWithDigest stores the digest of a part before its file appears. For rows that are set aside, id is their origin.
+func writeWithDigest(ctx context.Context, to, path string, id uint64, write func(io.Writer) error, checkTurn func(context.Context) error) error {
+	return destination.Write(ctx, path, destination.Options{}, func(w io.Writer) error {
+		hasher := newPartHasher()
+		if err := write(io.MultiWriter(w, hasher)); err != nil {
+			return err
+		}
+		if err := hasher.store(ctx, to, id); err != nil {
+			return err
+		}
+		return checkTurn(ctx)
+	})
+}
+
 // writeDigest does not wait for the disk, since a part whose digest is lost is only kept longer.
 func writeDigest(ctx context.Context, path string, digest []byte) error {
 	return destination.Write(ctx, path, destination.Options{NoSync: true}, func(w io.Writer) error {
@@ -140,7 +154,7 @@ func matchesDigest(ctx context.Context, to string, f *partFile) (bool, error) {
 // put back. The footers of files were read.
 func listUnneededDigests(ctx context.Context, to string, files []*partFile, mayReturn fileIndex) (paths []string, _ error) {
 	needed := map[string]bool{}
-	for _, f := range files {
+	for _, f := range listFilesOf(files) {
 		needed[digestPathOf(to, f)] = true
 	}
 	dir := destination.Join(to, digestFolder)

@@ -3,6 +3,7 @@
 package tablefolder
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/base32"
@@ -10,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -32,7 +34,7 @@ const checksumBytes = 16 << 10
 
 func checksummedEnd(content []byte) []byte { return content[max(len(content)-checksumBytes, 0):] }
 
-// partFile is a file with rows of a task's part, or a whole file.
+// partFile is a file with rows of a task's part, a whole file, a merged file, or a member of that.
 type partFile struct {
 	path        string
 	id          uint64
@@ -47,6 +49,13 @@ type partFile struct {
 	version string
 	// whole is nil for a task's part as Volley has made it.
 	whole *wholeFile
+	// A merged file has members, and no rows of its own. Each is a partFile with the id of its part, and the file as mergedIn.
+	members  []*partFile
+	mergedIn *partFile
+	// generation is 0 for the file of one part, and for a merged file above that of each file that it was made from.
+	generation uint64
+	// held is set while many members are read from a merged file.
+	held *OpenPart
 
 	// These are read from the file. rows are numbered as the task wrote them; nil: it is whole or damaged, or was not read yet.
 	rows *sharding.Set
@@ -92,6 +101,39 @@ func (f *partFile) originalID() uint64 {
 	return f.id
 }
 
+// file returns what the folder has of f: itself, or the merged file that it is a member of.
+func (f *partFile) file() *partFile { return cmp.Or(f.mergedIn, f) }
+
+// parts is the inverse of file.
+func (f *partFile) parts() []*partFile {
+	if f.members != nil {
+		return f.members
+	}
+	return []*partFile{f}
+}
+
+// listRows takes a file that is not whole.
+func (f *partFile) listRows() rowSets {
+	sets := rowSets{}
+	for _, part := range f.parts() {
+		sets[part.id] = part.rows
+	}
+	return sets
+}
+
+// updateMembers tells them where the file is.
+func (f *partFile) updateMembers() {
+	for _, m := range f.members {
+		m.mergedIn = f
+		m.path = f.path
+		m.isPublished = f.isPublished
+		m.checksum = f.checksum
+	}
+}
+
+// hasMergedName is also true of a merged file that a user has changed. Only its footer says which parts a file has.
+func (f *partFile) hasMergedName() bool { return f.id >= firstMergedID }
+
 func (f *partFile) isKept() bool { return f.whole != nil && f.whole.isKept }
 
 func (f *partFile) isWriterPart() bool { return f.whole != nil && f.whole.isWriterPart() }
@@ -103,13 +145,14 @@ func (f *partFile) countRows() uint64 {
 	case f.rows != nil:
 		return f.rows.Len()
 	}
-	return 0
+	return countRowsOf(f.members)
 }
 
 // markChanged makes f a user's file. name and rows are those of wholeFile.
 func (f *partFile) markChanged(name string, rows uint64) {
 	f.whole = &wholeFile{name: name, rows: rows, isKept: true}
 	f.rows = nil
+	f.members = nil
 }
 
 // nameInTable sorts the parts by their first record, so that readers get the rows about in order.
@@ -124,6 +167,9 @@ func (f *partFile) checksumOf(content *destination.File) string {
 
 // openContent fails with errDamagedPart only if the file could be read and is wrong.
 func (f *partFile) openContent(ctx context.Context) (*OpenPart, error) {
+	if f.mergedIn != nil {
+		return f.mergedIn.openMember(ctx, f.id)
+	}
 	content, err := destination.OpenFile(ctx, f.path)
 	if err != nil {
 		return nil, err
@@ -144,6 +190,40 @@ func (f *partFile) openContent(ctx context.Context) (*OpenPart, error) {
 	return nil, fmt.Errorf("%s: %w: %w", f.path, errDamagedPart, err)
 }
 
+func (f *partFile) openMember(ctx context.Context, id uint64) (_ *OpenPart, err error) {
+	file := f.held
+	if file == nil {
+		if file, err = f.openContent(ctx); err != nil {
+			return nil, err
+		}
+	}
+	opened := &OpenPart{checksum: file.checksum}
+	if file != f.held {
+		opened.content = file.content
+	}
+	members := file.Members().Members // the checksum in its name vouches for them
+	opened.Part, err = file.OpenMember(members[slices.IndexFunc(members, func(m parquetpart.Member) bool { return m.ID == id })])
+	if err != nil {
+		opened.Close()
+		return nil, fmt.Errorf("read %s: %w", f.path, err)
+	}
+	opened.TaskRows = opened.OriginalRows()
+	return opened, nil
+}
+
+// hold keeps a merged file open for its members, until release.
+func (f *partFile) hold(ctx context.Context) (err error) {
+	f.held, err = f.openContent(ctx)
+	return err
+}
+
+func (f *partFile) release() {
+	if f.held != nil {
+		f.held.Close()
+		f.held = nil
+	}
+}
+
 func (f *partFile) contradictsName(checksum string) bool {
 	return f.isPublished && !strings.HasSuffix(f.path, checksum+".parquet")
 }
@@ -159,25 +239,57 @@ func (f *partFile) readFooter(ctx context.Context, schemas *schemaSet) error {
 	f.checksum = f.checksumOf(content)
 	f.tailHash = hashTail(content.Size, content.Tail)
 	f.rows = nil
+	f.members = nil
 	f.blankColumns = nil
 	f.filledColumns = nil
 	isChanged := f.contradictsName(f.checksum)
 	switch part, err := parquetpart.Open(content, content.Size); {
 	case err == nil:
-		schema, err := schemas.schemaOf(part)
-		if err != nil {
+		if err := f.describeContent(part, schemas); err != nil {
 			return fmt.Errorf("read %s: %w", f.path, err)
 		}
-		f.setContent(part.OriginalRows(), schema, part.HasRareEncodings())
 	case content.ReadError() != nil, f.isPublished && !isChanged:
 		return fmt.Errorf("read %s: %w", f.path, errors.Join(err, content.ReadError()))
 	}
 	if f.whole != nil {
 		f.rows = nil
+		f.members = nil
 	} else if isChanged {
 		f.markChanged(f.name(), f.countRows())
 	}
 	return nil
+}
+
+func (f *partFile) describeContent(part *parquetpart.Part, schemas *schemaSet) error {
+	schema, err := schemas.schemaOf(part)
+	if err != nil {
+		return err
+	}
+	f.setContent(part.OriginalRows(), schema, part.HasRareEncodings())
+	list := part.Members()
+	if list == nil {
+		return nil
+	}
+	f.rows = nil
+	f.generation = list.Generation
+	for _, m := range list.Members {
+		member := &partFile{id: m.ID, firstRecord: m.FirstRecord}
+		content, err := part.OpenMember(m)
+		if err == nil {
+			err = member.describeContent(content, schemas)
+		}
+		if err != nil {
+			return err
+		}
+		f.members = append(f.members, member)
+	}
+	f.updateMembers()
+	return nil
+}
+
+// needsNewForm reports whether the part must be rewritten for a table with this schema, which may be nil.
+func (f *partFile) needsNewForm(schema *parquetpart.Schema) bool {
+	return schema != nil && (!schema.Equal(f.schema) || f.hasRareEncodings)
 }
 
 func (f *partFile) setContent(rows *sharding.Set, schema *footerSchema, hasRareEncodings bool) {
@@ -232,4 +344,28 @@ func (f *partFile) positionsOf(wanted *sharding.Set) *sharding.Set {
 		at += held.Count
 	}
 	return positions
+}
+
+// listFilesOf returns, once each, the files that some parts are in.
+func listFilesOf(parts []*partFile) (files []*partFile) {
+	seen := map[*partFile]bool{}
+	for _, part := range parts {
+		if f := part.file(); !seen[f] {
+			seen[f] = true
+			files = append(files, f)
+		}
+	}
+	return files
+}
+
+// listPartsOf puts the members of each published merged file in its place. The rows of a staged one are all elsewhere.
+func listPartsOf(files []*partFile) (parts []*partFile) {
+	for _, f := range files {
+		if f.isPublished {
+			parts = append(parts, f.parts()...)
+		} else {
+			parts = append(parts, f)
+		}
+	}
+	return parts
 }

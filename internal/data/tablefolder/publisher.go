@@ -27,6 +27,9 @@ import (
 // maxWritesAtOnce bounds the downloads and rewrites, each of which holds buffers of many megabytes.
 const maxWritesAtOnce = 4
 
+// commandJob is the number under which Restore and Compact stage files. No job has it.
+const commandJob = 0
+
 // PublisherOptions say whose parts are published. The functions, CheckLease too, are called concurrently.
 type PublisherOptions struct {
 	Options
@@ -35,6 +38,8 @@ type PublisherOptions struct {
 	Adds bool
 	// FolderID is ResultTable.folder_id.
 	FolderID string
+	// Compacts is ResultTable.compacts.
+	Compacts bool
 	// Download writes a part that was stored like an output. The error for a lost one wraps fs.ErrNotExist.
 	Download func(ctx context.Context, digest []byte, w io.Writer) error
 	// MayStillPublish reports whether what the job with another number has staged may yet be needed.
@@ -85,6 +90,15 @@ func NewPublisher(o PublisherOptions) *Publisher {
 	}
 	p.fileKeeper = fileKeeper{options: &p.options.Options, submittedAt: timeOfSubmit(o.FolderID), checkTurn: p.checkTurn}
 	return p
+}
+
+// newOwnersPublisher is for a user's command on the folder itself. aside is from listAside.
+func newOwnersPublisher(to string, aside []*partFile) *Publisher {
+	return NewPublisher(PublisherOptions{
+		Options:         Options{To: to, SubmittedAt: nextDropID(aside), CheckLease: func(context.Context) error { return nil }, actsForOwner: true},
+		Job:             commandJob,
+		MayStillPublish: func(context.Context, uint64) (bool, error) { return true, nil },
+	})
 }
 
 // AddRows takes a message of FollowParts.
@@ -184,16 +198,19 @@ func (p *Publisher) Finish(ctx context.Context) error {
 			return err
 		}
 	}
-	if !destination.IsURL(p.options.To) {
-		if err := atomicfile.SyncPath(p.options.To); err != nil {
-			return err
-		}
+	if err := p.syncTable(); err != nil {
+		return err
 	}
 	if err := p.removeLeftovers(ctx, parts); err != nil {
 		return err
 	}
 	if err := inParallel(ctx, parts, func(t *tablePart) error { return p.shrinkAside(ctx, t) }); err != nil {
 		return err
+	}
+	if p.options.Compacts {
+		if err := (merger{p}).mergeSmallFiles(ctx, parts, afterJob); err != nil {
+			return err
+		}
 	}
 	if err := p.removeOldRecords(ctx, parts); err != nil {
 		return err
@@ -202,6 +219,14 @@ func (p *Publisher) Finish(ctx context.Context) error {
 		return err
 	}
 	return p.checkTurn(ctx)
+}
+
+// syncTable makes the moves into the table durable.
+func (p *Publisher) syncTable() error {
+	if destination.IsURL(p.options.To) {
+		return nil
+	}
+	return atomicfile.SyncPath(p.options.To)
 }
 
 // scanFolder takes the table over, finds the files of all parts, and plans what becomes of the whole files.
@@ -385,6 +410,9 @@ func (p *Publisher) updateTable(ctx context.Context, parts []*tablePart, final *
 		return err
 	}
 	p.whole.leaving = nil
+	if err := (merger{p}).updateMergedFiles(ctx, parts, final); err != nil {
+		return adviseToRunAgain(err)
+	}
 	if err := inParallel(ctx, parts, func(t *tablePart) error {
 		if t.chosen == nil || !t.chosen.isPublished {
 			return p.withdrawOtherFiles(ctx, t)
@@ -421,8 +449,7 @@ func (p *Publisher) writeRun(ctx context.Context) error {
 // publishPart makes the wanted rows of the chosen file the only ones of its part in the table. schema may be nil.
 func (p *Publisher) publishPart(ctx context.Context, t *tablePart, schema *parquetpart.Schema) (err error) {
 	err = p.settleFiles(ctx, t)
-	needsNewForm := schema != nil && (!schema.Equal(t.chosen.schema) || t.chosen.hasRareEncodings)
-	if err == nil && (t.hasExtraRows() || needsNewForm) {
+	if err == nil && (t.hasExtraRows() || t.chosen.needsNewForm(schema)) {
 		err = p.rewritePart(ctx, t, schema)
 	}
 	if err == nil {
@@ -431,7 +458,16 @@ func (p *Publisher) publishPart(ctx context.Context, t *tablePart, schema *parqu
 	if err == nil && !t.chosen.isPublished {
 		err = p.moveIntoTable(ctx, t)
 	}
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errDamagedPart) {
+	return adviseToRunAgain(err)
+}
+
+// isGoneOrChanged reports whether an error says that a part is no longer as it was when the folder was scanned.
+func isGoneOrChanged(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, errDamagedPart)
+}
+
+func adviseToRunAgain(err error) error {
+	if isGoneOrChanged(err) {
 		return fmt.Errorf("%w: run the job file or script again, which computes only what is missing", err)
 	}
 	return err
@@ -474,20 +510,11 @@ func (p *Publisher) stageFile(ctx context.Context, t *tablePart, write func(io.W
 	return p.readStagedFile(ctx, t)
 }
 
-// writePart stores the digest before the file appears. For rows that are set aside, id is their origin.
+// writePart is writeWithDigest, for a few files at a time.
 func (p *Publisher) writePart(ctx context.Context, path string, id uint64, write func(io.Writer) error) error {
 	p.writes <- struct{}{}
 	defer func() { <-p.writes }()
-	return destination.Write(ctx, path, destination.Options{}, func(w io.Writer) error {
-		hasher := newPartHasher()
-		if err := write(io.MultiWriter(w, hasher)); err != nil {
-			return err
-		}
-		if err := hasher.store(ctx, p.options.To, id); err != nil {
-			return err
-		}
-		return p.checkTurn(ctx)
-	})
+	return writeWithDigest(ctx, p.options.To, path, id, write, p.checkTurn)
 }
 
 // readStagedFile adds and chooses the file that this job has staged for a part.
@@ -516,21 +543,35 @@ func (p *Publisher) withdrawOtherFiles(ctx context.Context, t *tablePart) error 
 
 // withdrawFile takes a file out of the table, and sets aside those of its rows that are not wanted.
 func (p *Publisher) withdrawFile(ctx context.Context, f *partFile, wanted *sharding.Set) error {
+	dropped := p.findDroppedRows(f, wanted)
+	if dropped.Equal(f.rows) {
+		return p.remover().setPartAside(ctx, f)
+	}
+	if err := p.copyAside(ctx, f, dropped); err != nil {
+		return err
+	}
+	return p.remover().discardPart(ctx, f)
+}
+
+// findDroppedRows returns the rows of a file that have yet to be set aside.
+func (p *Publisher) findDroppedRows(f *partFile, wanted *sharding.Set) *sharding.Set {
 	dropped := f.rows.Clone()
 	dropped.Subtract(wanted)
 	if copied := p.alreadyAside[f.id]; copied != nil {
 		dropped.Subtract(copied)
 	}
-	if dropped.Equal(f.rows) {
-		return p.remover().setPartAside(ctx, f)
+	return dropped
+}
+
+func (p *Publisher) copyAside(ctx context.Context, f *partFile, dropped *sharding.Set) error {
+	if dropped.Empty() {
+		return nil
 	}
-	if !dropped.Empty() {
-		aside := p.remover().noteFor(f, dropped.Len()).pathFor(p.options.To, nil)
-		if err := p.writePart(ctx, aside, f.id, func(w io.Writer) error { return f.copyRows(ctx, w, dropped, nil) }); err != nil {
-			return fmt.Errorf("set rows of %s aside: %w", f.path, err)
-		}
+	aside := p.remover().noteFor(f, dropped.Len()).pathFor(p.options.To, nil)
+	if err := p.writePart(ctx, aside, f.id, func(w io.Writer) error { return f.copyRows(ctx, w, dropped, nil) }); err != nil {
+		return fmt.Errorf("set rows of %s aside: %w", f.path, err)
 	}
-	return p.remover().discardPart(ctx, f)
+	return nil
 }
 
 func ignoreMissing(err error) error {
@@ -595,7 +636,7 @@ func (p *Publisher) removeLeftovers(ctx context.Context, parts []*tablePart) err
 	}
 	var leftovers []string
 	for job, paths := range byJob {
-		if job == p.options.Job || job == restoreJob {
+		if job == p.options.Job || job == commandJob {
 			leftovers = append(leftovers, paths...)
 			continue
 		}

@@ -46,6 +46,8 @@ type fakeMap struct {
 	// receipts are by record, and stored has the parts that were sent by digest.
 	receipts map[uint64]rowPlace
 	stored   map[string][]byte
+	// compacts is for the next jobs. mayHaveDoubles says that no publisher has finished since one was killed.
+	compacts, mayHaveDoubles bool
 }
 
 func newFakeMap(t testing.TB, to string) *fakeMap {
@@ -105,7 +107,7 @@ func runTaskWithScore[Score any](m *fakeMap, score Score, byDigest bool, records
 
 func (m *fakeMap) options() PublisherOptions {
 	return PublisherOptions{
-		Options: optionsFor(m.to, export.Parquet), Job: m.job,
+		Options: optionsFor(m.to, export.Parquet), Job: m.job, Compacts: m.compacts,
 		Download: func(_ context.Context, digest []byte, w io.Writer) error {
 			_, err := w.Write(m.stored[string(digest)])
 			return err
@@ -141,6 +143,27 @@ func (m *fakeMap) listFiles() []*partFile {
 	return l.files
 }
 
+// noteEndOfPublisher reports whether it has finished. Only a killed merge may leave a row in two files.
+func (m *fakeMap) noteEndOfPublisher(err error) bool {
+	m.Helper()
+	if !errors.Is(err, errKilled) {
+		m.must(err)
+	}
+	m.mayHaveDoubles = err != nil && slices.ContainsFunc(m.listFiles(), func(f *partFile) bool { return f.isPublished && f.hasMergedName() })
+	return err == nil
+}
+
+// killAfter returns an Options.CheckLease.
+func killAfter(steps int64) func(context.Context) error {
+	var taken atomic.Int64
+	return func(context.Context) error {
+		if taken.Add(1) > steps {
+			return errKilled
+		}
+		return nil
+	}
+}
+
 // readTable fails if a record is there twice. It skips a file that was cut off.
 func (m *fakeMap) readTable() (table map[uint64]rowPlace, schemas map[string]bool) {
 	m.Helper()
@@ -161,7 +184,7 @@ func (m *fakeMap) readTable() (table map[uint64]rowPlace, schemas map[string]boo
 		rows, err := parquet.Read[struct{ Record, Part, Row uint64 }](content, f.size)
 		m.must(err)
 		for _, r := range rows {
-			if _, ok := table[r.Record]; ok {
+			if at, ok := table[r.Record]; ok && (!m.mayHaveDoubles || at != rowPlace{r.Part, r.Row}) {
 				m.Fatalf("job %d: record %d is there twice", m.job, r.Record)
 			}
 			table[r.Record] = rowPlace{r.Part, r.Row}
@@ -175,6 +198,17 @@ func (m *fakeMap) wantWholeTable() {
 	table, schemas := m.readTable()
 	if !maps.Equal(table, m.receipts) || len(schemas) != 1 || slices.ContainsFunc(m.listFiles(), func(f *partFile) bool { return !f.isPublished }) {
 		m.Fatalf("job %d: %d files with the schemas %v have %v, want %v", m.job, len(m.listFiles()), schemas, table, m.receipts)
+	}
+	locator := NewLocator(m.to)
+	for record, at := range m.receipts {
+		part, err := locator.OpenPart(m.Context(), at.part)
+		m.must(err)
+		rows, err := parquet.Read[struct{ Record uint64 }](part.Content(), part.Content().Size())
+		m.must(err)
+		part.Close()
+		if found := rows[int(part.FirstRowInContent())+slices.Index(slices.Collect(part.TaskRows.All()), at.row)]; found.Record != record {
+			m.Fatalf("job %d: the receipt of record %d leads to %d", m.job, record, found.Record)
+		}
 	}
 }
 
@@ -192,21 +226,14 @@ func (m *fakeMap) dropLostReceipts() int {
 // killUntilDone lets publishers take more and more steps. One that is killed has lost and doubled nothing.
 func (m *fakeMap) killUntilDone(work func(*Publisher, context.Context) error, givesUp func() bool) (isDone bool) {
 	for steps := int64(1); !givesUp(); steps++ {
-		var taken atomic.Int64
 		o := m.options()
-		o.CheckLease = func(context.Context) error {
-			if taken.Add(1) > steps {
-				return errKilled
-			}
-			return nil
-		}
-		err := work(m.newPublisher(o), m.Context())
+		o.CheckLease = killAfter(steps)
+		isDone = m.noteEndOfPublisher(work(m.newPublisher(o), m.Context()))
 		m.readTable()
 		if lost := m.dropLostReceipts(); lost > 0 {
 			m.Fatalf("job %d: %d rows are lost after %d steps", m.job, lost, steps)
 		}
-		if !errors.Is(err, errKilled) {
-			m.must(err)
+		if isDone {
 			return true
 		}
 	}
@@ -233,11 +260,12 @@ func (m *fakeMap) runRandomJobs(seed uint64, jobs int) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	for range jobs {
 		m.job++
+		m.compacts = rng.IntN(3) > 0
 		m.damageFile(rng)
 		m.dropLostReceipts()
 		var todo []uint64
 		for record := range uint64(records) {
-			if rng.IntN(4) == 0 { // changed or removed
+			if rng.IntN(4+int(seed%2)*8) == 0 { // changed or removed
 				delete(m.receipts, record)
 			}
 			if _, ok := m.receipts[record]; !ok && rng.IntN(5) > 0 {

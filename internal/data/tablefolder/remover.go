@@ -86,6 +86,24 @@ func (r remover) setPartAside(ctx context.Context, f *partFile) error {
 	return r.moveAside(ctx, f)
 }
 
+// setFileAside is setPartAside for a file that may be merged. Each of its members becomes a file of its own.
+func (r remover) setFileAside(ctx context.Context, f *partFile) error {
+	if f.members == nil {
+		return r.setPartAside(ctx, f)
+	}
+	if err := f.hold(ctx); err != nil {
+		return ignoreMissing(err)
+	}
+	defer f.release()
+	for _, m := range f.members {
+		path := r.noteFor(m, m.countRows()).pathFor(r.options.To, nil)
+		if err := writeWithDigest(ctx, r.options.To, path, m.id, func(w io.Writer) error { return m.copyRows(ctx, w, m.rows, nil) }, r.checkTurn); err != nil {
+			return err
+		}
+	}
+	return r.discardPart(ctx, f)
+}
+
 // discardWriterParts deletes parts whose rows the coordinator has. If any must be kept, it sets all aside, so that a
 // restore gives the table as it was.
 func (r remover) discardWriterParts(ctx context.Context, l *listing, parts []*partFile) error {

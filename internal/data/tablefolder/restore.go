@@ -13,9 +13,6 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// restoreJob is the number under which Restore stages files. No job has it.
-const restoreJob = 0
-
 // ErrNoDrop says that a table has no such rows set aside.
 var ErrNoDrop = errors.New("no such rows are set aside")
 
@@ -43,11 +40,7 @@ func Restore(ctx context.Context, to string, id int64) (Restored, error) {
 	if !slices.ContainsFunc(drops, func(d Drop) bool { return d.ID == id }) {
 		return Restored{}, fmt.Errorf("%s: %w", to, ErrNoDrop)
 	}
-	p := NewPublisher(PublisherOptions{
-		Options:         Options{To: to, SubmittedAt: nextDropID(aside), CheckLease: func(context.Context) error { return nil }, actsForOwner: true},
-		Job:             restoreJob,
-		MayStillPublish: func(context.Context, uint64) (bool, error) { return true, nil },
-	})
+	p := newOwnersPublisher(to, aside)
 	l, err := p.scanFolder(ctx)
 	if err != nil {
 		return Restored{}, err
@@ -61,7 +54,7 @@ func Restore(ctx context.Context, to string, id int64) (Restored, error) {
 	if err != nil {
 		return Restored{}, err
 	}
-	returning := findReturningRows(l.aside, inTable)
+	returning := findReturningRows(l.aside, slices.Concat(inTable, l.manifest.listOriginals(l.aside)))
 	if err := p.planReplacement(ctx, l, runs, returning); err != nil {
 		return Restored{}, err
 	}

@@ -23,7 +23,7 @@ type tablePart struct {
 	chosen *partFile
 }
 
-// chooseFile takes the file with the most wanted rows, and among equals the published one.
+// chooseFile takes the file with the most wanted rows, and among equals the published one that was merged last.
 func (t *tablePart) chooseFile() {
 	t.chosen = nil
 	t.wanted.Reset()
@@ -39,10 +39,16 @@ func (t *tablePart) chooseFile() {
 	t.wanted.Union(&t.selected)
 	most := uint64(0)
 	for _, f := range t.files {
-		if n := f.positionsOf(&t.wanted).Len(); n > most || n == most && n > 0 && f.isPublished {
-			t.chosen, most = f, n
+		if n := f.positionsOf(&t.wanted).Len(); n > most || (n == most && t.prefersToChosen(f)) {
+			t.chosen = f
+			most = n
 		}
 	}
+}
+
+// prefersToChosen lets a publisher complete the merge of another, so that the two never remove each other's files.
+func (t *tablePart) prefersToChosen(f *partFile) bool {
+	return t.chosen != nil && f.isPublished && f.file().generation >= t.chosen.file().generation
 }
 
 // missingRows counts the wanted rows that the chosen file lacks.

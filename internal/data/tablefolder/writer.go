@@ -288,7 +288,7 @@ func (w *Writer) setTaskPartsAside(ctx context.Context, out remover, l *listing)
 		return err
 	}
 	own := slices.DeleteFunc(l.listPublished(), (*partFile).isKept) // a waiting job may have staged the others
-	return inParallel(ctx, own, func(f *partFile) error { return out.setPartAside(ctx, f) })
+	return inParallel(ctx, listFilesOf(own), func(f *partFile) error { return out.setFileAside(ctx, f) })
 }
 
 // takeAllOrNone counts the hashes down, unless one of them is lacking.
