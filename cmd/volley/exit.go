@@ -61,7 +61,7 @@ var exitStatuses = func() map[string][]int {
 		"mark": ofJob, "event": ofJob, "event send": ofJob, "get": ofJob, "compare": ofJob, "gpu": ofJob, "gpu ls": ofJob, "gpu cordon": ofJob, "gpu uncordon": ofJob, "top": ofJob, "console": ofJob,
 		"hold": ofJob, "release": ofJob, "update": ofJob,
 		"shell": ofJob, "pin": ofJob, "unpin": ofJob, "du": asks, "usage": asks,
-		"table": ofFolder, "table show": ofFolder, "table restore": ofFolder,
+		"table": ofFolder, "table show": ofFolder, "table restore": ofFolder, "table compact": {exitOK, exitUsage, exitNotFound, exitRefused, exitInterrupted},
 		"image": ofJob, "image ls": asks, "image pull": asks, "image load": asks, "image rm": ofJob,
 		"definition": ofJob, "definition register": asks, "definition ls": asks, "definition show": ofJob, "definition deregister": ofJob,
 		"schedule": ofJob, "schedule create": asks, "schedule ls": asks, "schedule show": ofJob, "schedule next": ofJob, "schedule pause": ofJob, "schedule resume": ofJob, "schedule run": ofJob, "schedule rm": ofJob,

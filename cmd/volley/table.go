@@ -22,11 +22,11 @@ import (
 func newTableCommand(a *app) *cobra.Command {
 	return newCommandGroup(&cobra.Command{
 		Use:   "table COMMAND",
-		Short: "Show where a table's rows came from, and restore dropped ones",
+		Short: "Show where a table's rows came from, restore rows, and merge parts",
 		Long: `These commands are for the folder or s3:// prefix that map_batches writes, or a job
 with writer: tasks. They read the folder itself, and need no coordinator.`,
-		Example: "  volley table show labels\n  volley table restore labels",
-	}, newTableShowCommand(a), newTableRestoreCommand(a))
+		Example: "  volley table show labels\n  volley table restore labels\n  volley table compact labels",
+	}, newTableShowCommand(a), newTableRestoreCommand(a), newTableCompactCommand(a))
 }
 
 func newTableShowCommand(a *app) *cobra.Command {
@@ -179,6 +179,48 @@ func restoreDroppedRows(ctx context.Context, a *app, to string, id int64) error 
 		if d.ID != restored.DropID && d.Rows > 0 {
 			fmt.Fprintf(a.err, "%s that the run of %s has dropped can be restored too, by the ID %d\n", render.Plural(d.Rows, "row"), render.Time(d.ID), d.ID)
 		}
+	}
+	return nil
+}
+
+func newTableCompactCommand(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "compact FOLDER",
+		Short: "Merge the small parts of a table",
+		Long: `Merge the parts below 32 MiB into files of up to 128 MiB. The rows stay the same, and
+runs reuse them as before. A part that you have changed is left as it is.
+
+If the command is interrupted, some rows may be in two files until it or the table's
+job runs again. It is refused while a job writes the table.`,
+		Example: "  volley table compact labels\n  volley table compact s3://lab/labels",
+		Args:    cobra.ExactArgs(1),
+		RunE:    func(cmd *cobra.Command, args []string) error { return compactTable(cmd.Context(), a, args[0]) },
+	}
+}
+
+func compactTable(ctx context.Context, a *app, to string) error {
+	if err := destination.Check(to); err != nil {
+		return usagef("%w", err)
+	}
+	files, err := tablefolder.Compact(ctx, to)
+	switch {
+	case errors.Is(err, tablefolder.ErrNoTable):
+		return &client.Error{Kind: client.NotFound, Msg: err.Error()}
+	case errors.Is(err, tablefolder.ErrNotReady):
+		return &client.Error{Kind: client.Refused, Msg: err.Error()}
+	case err != nil:
+		return fmt.Errorf("compact %s: %w", to, err)
+	case files.After < files.Before:
+		a.printf("the table had %s, and now has %s\n", render.Plural(files.Before, "part"), render.Count(files.After))
+	default:
+		a.printf("the table has %s, and none to merge\n", render.Plural(files.After, "part"))
+	}
+	if files.Changed > 0 {
+		fmt.Fprintf(a.err, "left alone: %s that you have changed\n", render.Plural(files.Changed, "part"))
+	}
+	if files.Kept > 0 {
+		fmt.Fprintf(a.err, "set aside until you delete them: the originals of %s, since Volley has no record that it has made them; `volley table show` lists them\n",
+			render.Plural(files.Kept, "merged part"))
 	}
 	return nil
 }

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""After any history of edits, kills, lost state and adding runs, the table is the model's, and no valid row is computed twice."""
+"""After any history of edits, kills, merges, lost state and adding runs, the table is the model's, and no valid row is computed twice."""
 
 import contextlib
+import itertools
 import os
 import random
 import shutil
@@ -19,7 +20,7 @@ import os, signal, sys
 import numpy as np
 import volley
 
-FACTOR, BATCH, ADDS = map(int, sys.argv[1:])
+FACTOR, BATCH, ADDS, COMPACTS = map(int, sys.argv[1:])
 
 def obey_kill(mailbox, key):
     try:
@@ -47,7 +48,7 @@ def detect(batch):
             "note": [text if len(text) == 4 else None for text in batch["text"]]}
 
 volley.map_batches(detect, "input", batch=BATCH, explode="box", concurrency=2, errors="skip", to="output",
-                   files="photo", key="id", add=bool(ADDS), secrets=["MAILBOX"])
+                   files="photo", key="id", add=bool(ADDS), compact=bool(COMPACTS), secrets=["MAILBOX"])
 """
 BAD = ("raises", "crashes")
 
@@ -115,9 +116,22 @@ class History:
 
     def delete_part(self):
         for part in sorted(Path("output").glob("*.parquet"))[:1]:
-            for key in pd.read_parquet(part).get("id", ()):
-                self.table.pop(key, None)
+            keys = set(pd.read_parquet(part).get("id", ()))
             part.unlink()
+            for key in keys - {row[0] for row in self.read_rows()}:  # a killed merge leaves some in two files
+                self.table.pop(key, None)
+
+    def compact_table(self, is_killed):
+        """The kill comes as soon as the table has other files."""
+        rows = self.read_rows()
+        files = set(os.listdir("output"))
+        with subprocess.Popen([os.environ["VOLLEY_BINARY"], "table", "compact", "output"]) as command:
+            while is_killed and command.poll() is None:
+                if set(os.listdir("output")) != files:
+                    command.kill()
+        assert is_killed or command.returncode == 0
+        assert [row for row, _ in itertools.groupby(self.read_rows())] == rows
+        assert is_killed or self.read_rows() == rows
 
     def lose_state(self):
         subprocess.run("chmod -R u+w .volley; rm -rf .volley", shell=True, stderr=subprocess.DEVNULL, check=True)
@@ -168,6 +182,7 @@ class History:
         calls = self.mailbox / "calls"
         calls.touch()
         command = [sys.executable, "detect.py", str(self.factor), str(self.random.choice([7, 16, 64])), str(int(self.adds))]
+        command.append(self.random.choice("01"))
         script = subprocess.Popen(command, env=os.environ | {"MAILBOX": str(self.mailbox)})
         try:
             if victim:
@@ -189,7 +204,7 @@ class History:
 
     def note_rows_after_kill(self):
         """The rows that a killed run has published are valid too, whatever becomes of its state."""
-        found = self.read_rows()
+        found = [row for row, _ in itertools.groupby(self.read_rows())]
         for key in {row[0] for row in found} & set(self.source):
             if [row for row in found if row[0] == key] == expect_rows(key, *self.describe_record(key)):
                 self.table[key] = self.describe_record(key)
@@ -223,3 +238,5 @@ def test_table_is_that_of_the_model(seed, rounds, tmp_path_factory):
                 history.edit(adds=False)
             assert history.run()
         history.check_table()
+        if number % 3 < 2:
+            history.compact_table(is_killed=number % 3 == 1)

@@ -96,6 +96,41 @@ def test_days_are_added_dropped_and_restored():
     assert sorted(pq.read_table("sizes")["size"].to_pylist()) == [4, 4, 6]
 
 
+def test_merged_rows_are_read_reused_dropped_and_restored():
+    def run_day(day, **options):
+        rows = pa.table({"id": [2 * day, 2 * day + 1]})
+        return volley.map_batches(lambda batch: {"square": batch["id"] ** 2}, rows, to="squares", key="id", **{"add": True} | options)
+
+    def read_squares():
+        return sorted(pq.read_table("squares")["square"].to_pylist()), len(list(Path("squares").glob("*.parquet")))
+
+    squares = [n * n for n in range(10)]
+    jobs = [run_day(day) for day in range(3)]
+    run_day(3, edition=2027, compact=False)
+    assert read_squares() == (squares[:8], 4)
+    assert call_volley("table", "compact", "squares") == "the table had 4 parts, and now has 1\n"
+    assert call_volley("table", "compact", "squares") == "the table has 1 part, and none to merge\n"
+    assert [json.loads(row)["square"] for row in call_volley("results", jobs[1].id, "-o", "jsonl").splitlines()] == [4, 9]
+    run_day(2, add=False)
+    assert read_squares() == ([16, 25], 1)
+    assert call_volley("table", "restore", "squares") == "restored 6 rows\n"
+    run_day(4, edition=2027)
+    assert read_squares() == (squares, 1)
+
+
+@pytest.mark.parametrize("has_jobs", [True, False])
+def test_merged_table_is_continued_record_by_record(has_jobs):
+    for photos in 10, 20:
+        make_project(photos=photos)
+        run_script(f"of {photos}")
+    assert call_volley("table", "compact", "labels").endswith("and now has 1\n")
+    if not has_jobs:
+        forget_jobs()
+    Path("photos/15.jpg").write_text("1500")
+    run_script("last")
+    assert count_by_run() == {"of 10": 10, "of 20": 9, "last": 1}
+
+
 def test_without_its_jobs_a_table_still_knows_its_function():
     make_project()
     run_script("first")

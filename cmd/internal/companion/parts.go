@@ -103,6 +103,7 @@ func publisherOptions(ctx context.Context, c *client.Client, job string, d *voll
 	o.Options, o.SubmittedAt = tableOptions(t), d.GetJob().GetCreatedAt()
 	o.Adds = d.GetSpec().GetResults().GetAdds()
 	o.FolderID = d.GetSpec().GetResults().GetFolderId()
+	o.Compacts = d.GetSpec().GetResults().GetCompacts()
 	if o.Job, err = strconv.ParseUint(d.GetJob().GetId(), 10, 64); err != nil {
 		return o, err
 	}

@@ -81,6 +81,9 @@ func dropNewDefaultsOf(spec *volleyv1.JobSpec, defaults []jobfile.EditionSetting
 	if isDefault("spareLoaders") {
 		spec.SpareLoaders = false
 	}
+	if isDefault("results.compact") {
+		spec.Results.Compacts = false
+	}
 	if spec.GetAutoLoginEnv() {
 		spec.AutoLoginEnv = false
 		spec.LoginEnv = strings.HasPrefix(spec.GetPlacement().GetPool(), builtin.RunPoolPrefix)

@@ -23,6 +23,8 @@ func checkResultTable(spec *volleyv1.JobSpec) error {
 		return request.Invalid("results.format %q: want parquet or jsonl", request.Clip(table.GetFormat()))
 	case table.GetAdds() && !table.GetWrittenByTasks():
 		return request.Invalid("results.add is for a table that the tasks write")
+	case table.GetCompacts() && !table.GetWrittenByTasks():
+		return request.Invalid("results.compact is for a table that the tasks write")
 	}
 	for _, folder := range table.GetFileFolders() {
 		hasStart := destination.IsURL(folder) || filepath.IsAbs(folder) || filepath.IsAbs(spec.GetSubmitDir())

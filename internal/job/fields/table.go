@@ -374,6 +374,7 @@ var table = []message{
 		{"history", 6, nobody, incidental, ""},
 		{"file_folders", 11, both, 0, "results.files"},
 		{"file_folder_inodes", 11, nobody, incidental, ""},
+		{"compacts", 11, coordinator, 0, "results.compact"}, // a default, which must not leave older workers idle
 	}},
 	{"TableHistory", []row{
 		{"runs", 6, nobody, 0, ""},

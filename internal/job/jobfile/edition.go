@@ -32,6 +32,7 @@ var editionRows = append([]editionRow{
 	{"errexit", "true", hasOwnScript, "the script stops at a command that fails"},
 	{"spareLoaders", "true", anyJob, "a stopped program can save while its data loaders live"},
 	{"credentials", credentialsOfWorker, mapsWithWorkerCredentials, "the workers' credentials also write to S3"},
+	{"results.compact", "true", hasTableOfTasks, "the table's small parts are merged"},
 	{"submit.reuse", "true", anyJob, "volley submit reuses results"},
 	{"submit.start", "true", anyJob, "volley submit starts the job at once"},
 }, listWarningRows()...)
@@ -63,6 +64,11 @@ func mapsWithWorkerCredentials(job *node) bool {
 // canReadPrinted is false for a map, whose lines do not say which record they are about.
 func canReadPrinted(job *node) bool {
 	return job.get("metric") != nil && job.get("metric").get("pattern") == nil && job.get("map") == nil
+}
+
+func hasTableOfTasks(job *node) bool {
+	writer := job.get("results").get("writer")
+	return writer != nil && writer.text == "tasks"
 }
 
 // canShareFiles is false for ranks that share a workdir already, and for those that each commit their part of a checkpoint.

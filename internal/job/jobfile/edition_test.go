@@ -27,6 +27,7 @@ func TestEditionTable(t *testing.T) {
 func TestEditionExpandsToOrdinarySettings(t *testing.T) {
 	t.Parallel()
 	const ranks = "command: [a]\nmultiNode: {nodes: 2}\n"
+	const table = "command: [a]\nmap: {over: '*.go'}\nresults: {to: /t"
 	for job, want := range map[string]string{
 		"run: a":                "shellEnv loginEnv errexit submit.reuse submit.start",
 		"run: a\nimage: alpine": "errexit submit.reuse submit.start",
@@ -36,6 +37,8 @@ func TestEditionExpandsToOrdinarySettings(t *testing.T) {
 		ranks + "checkpoint: {dir: out, ranks: own}": "shellEnv loginEnv submit.reuse submit.start",
 		ranks + "checkpoint: {}":                     "shellEnv loginEnv submit.reuse submit.start",
 		ranks + "workdir: .":                         "shellEnv loginEnv submit.reuse submit.start",
+		table + "}":                                  "shellEnv loginEnv submit.reuse submit.start",
+		table + ", writer: tasks}":                   "shellEnv loginEnv results.compact submit.reuse submit.start",
 		"steps: {a: {run: a, edition: null}}":        "submit.reuse submit.start",
 	} {
 		file, err := parse("job.yaml", []byte(job+"\nedition: '2027'"), Options{})

@@ -129,7 +129,7 @@ func TestReferenceExamples(t *testing.T) {
 			case "outputs":
 				src = fmt.Sprintf("%soutputs: {%s%s}\n", prog, r.example, map[string]string{"to": ", files: [a]"}[r.key])
 			case "results":
-				src = fmt.Sprintf("%sresults: {%s%s}\n", prog, r.example, map[string]string{"format": ", to: a", "writer": ", to: a", "add": ", to: a", "files": ", to: a"}[r.key])
+				src = fmt.Sprintf("%sresults: {%s%s}\n", prog, r.example, map[string]string{"format": ", to: a", "writer": ", to: a", "add": ", to: a", "files": ", to: a", "compact": ", to: a"}[r.key])
 			case "inputs[]":
 				more := map[string]string{"job": "files: [a]", "files": "job: a", "of": "job: a, files: [a]", "to": "job: a, files: [a]"}[r.key]
 				src = fmt.Sprintf("%sinputs: [{%s, %s}]\n", prog, r.example, more)

@@ -57,6 +57,11 @@ var resultTableFields = []field[*volleyv1.ResultTable]{
 		doc:  "With `writer: tasks`: the folders or `s3://` prefixes for files that belong to rows, as `to_files=` of `map_batches` makes them: see docs/reference/maps.md.",
 		read: readFileFolders,
 	},
+	{
+		key: "compact", typ: "bool", def: "false", example: "compact: false",
+		doc:  "With `writer: tasks`: at its end, the job merges the table's small parts. The edition turns it on.",
+		read: func(d *decoder, n *node, path string, t *volleyv1.ResultTable) { t.Compacts = d.boolean(n, path) },
+	},
 }
 
 func readResultTable(d *decoder, n *node, path string, s jobSpec) {
@@ -104,6 +109,9 @@ func resolveResultTable(r *report, spec *volleyv1.JobSpec, root *node) {
 	}
 	if table.GetAdds() && !table.GetWrittenByTasks() {
 		r.errorf(root.get("results").get("add"), "results.add", "add `writer: tasks`, or remove it", "results.add is for a table that the tasks write")
+	}
+	if table.GetCompacts() && !table.GetWrittenByTasks() {
+		r.errorf(root.get("results").get("compact"), "results.compact", "add `writer: tasks`, or remove it", "results.compact is for a table that the tasks write")
 	}
 	if over != "" {
 		over = resolve(over)

@@ -202,8 +202,10 @@ type ResultTable struct {
 	// Set with folder_id: the inode of each of these folders, or 0 for a URL. A node
 	// that finds another one there does not see the user's folder.
 	FileFolderInodes []uint64 `protobuf:"varint,1312,rep,packed,name=file_folder_inodes,json=fileFolderInodes,proto3" json:"file_folder_inodes,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// With written_by_tasks: at its end, the job merges the table's small parts.
+	Compacts      bool `protobuf:"varint,8,opt,name=compacts,proto3" json:"compacts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ResultTable) Reset() {
@@ -299,6 +301,13 @@ func (x *ResultTable) GetFileFolderInodes() []uint64 {
 	return nil
 }
 
+func (x *ResultTable) GetCompacts() bool {
+	if x != nil {
+		return x.Compacts
+	}
+	return false
+}
+
 // TableHistory says which records of a new job have rows in its table's folder.
 type TableHistory struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -379,7 +388,7 @@ const file_volley_v1_companion_proto_rawDesc = "" +
 	"\x0echooses_points\x18\xfc\a \x01(\bB\x04\x80\xd3\x18\n" +
 	"R\rchoosesPoints\x12\"\n" +
 	"\tfor_files\x18\x9e\n" +
-	" \x01(\bB\x04\x80\xd3\x18\vR\bforFiles\"\xd8\x02\n" +
+	" \x01(\bB\x04\x80\xd3\x18\vR\bforFiles\"\xfa\x02\n" +
 	"\vResultTable\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\x12\x16\n" +
 	"\x06format\x18\x02 \x01(\tR\x06format\x12.\n" +
@@ -392,7 +401,8 @@ const file_volley_v1_companion_proto_rawDesc = "" +
 	"\ffile_folders\x18\x9f\n" +
 	" \x03(\tB\x04\x80\xd3\x18\vR\vfileFolders\x123\n" +
 	"\x12file_folder_inodes\x18\xa0\n" +
-	" \x03(\x04B\x04\x80\xd3\x18\vR\x10fileFolderInodes\"h\n" +
+	" \x03(\x04B\x04\x80\xd3\x18\vR\x10fileFolderInodes\x12 \n" +
+	"\bcompacts\x18\b \x01(\bB\x04\x80\xd3\x18\vR\bcompacts\"h\n" +
 	"\fTableHistory\x12\x12\n" +
 	"\x04runs\x18\x01 \x03(\fR\x04runs\x12!\n" +
 	"\funknown_rows\x18\x02 \x01(\x04R\vunknownRows\x12!\n" +

@@ -52,6 +52,7 @@ def map_batches(
     to_files: Mapping[str, StrPath] | None = None,
     add: bool = False,
     head: int | None = None,
+    compact: bool | None = None,
     batch: int = 256,
     prepare: Callable[..., Any] | None = None,
     prepare_each: Callable[[dict[str, Any]], Any] | None = None,
@@ -78,6 +79,7 @@ def map_batches(
 
     The table then has the rows of these records alone. With add=True it also keeps those of all other records.
     `head` tries only so many of the first records, and keeps the rows of the others too.
+    With compact=True, which the edition implies, its small parts are merged at the end.
     `fn` gets the `columns` of up to `batch` records, and returns new columns, which are written beside those of `keep`.
     `files` names columns of paths or URLs, whose files belong to their records. For "image", the batch has "image_bytes" too.
     A class is made once in each process, with the arguments `init`. `prepare` turns a batch into what `fn` gets, ahead of
@@ -103,6 +105,8 @@ def map_batches(
         raise TypeError(f"add is {add!r}: want True or False; key= names the columns that tell which record is which")
     if head is not None and (type(head) is not int or head < 1):
         raise ValueError(f"head is {head!r}: want a whole number from 1")
+    if not isinstance(compact, bool | None):
+        raise TypeError(f"compact is {compact!r}: want True or False")
     if "results" in needs:
         raise TypeError("results= is not an option here: to= names the table")
     if not needs.get("image") and not needs.get("python"):
@@ -124,6 +128,7 @@ def map_batches(
         needs = {"name": _name_job(table), **needs, "timeout": timeout, "reuse": _to_reuse(needs.get("reuse"), shipment.options)}
         own = {"map": space, "results": {"to": table, "writer": "tasks"} | ({"add": True} if add else {})}
         own["results"] |= list_folders(options.to_files)
+        own["results"] |= {} if compact is None else {"compact": compact}
         entry = functools.partial(serve_batches, options=options)
         if dry_run:
             return shipment.preview("run-batches", own, needs, entry)
