@@ -122,6 +122,28 @@ def test_each_shard_is_read_once(project):
     project.check_table(factor=2)
 
 
+def test_function_reads_a_member_that_the_first_shard_lacks(project):
+    project.add_shards(6)
+    Path("label.py").write_text(SCRIPT.replace('" ".join(batch)', 'str(len(batch["raw"]))'))
+    project.run()
+    project.check_table()
+
+
+def test_days_are_added_and_store_their_files(project):
+    for day in "monday", "tuesday":
+        project.bucket.put(f"{day}/~.tar", BALLAST)
+        for n in range(5):
+            project.bucket.put(f"{day}/{n}.tar", to_tar({f"{day}{n}.jpg": b"x"}))
+    Path("label.py").write_text(SCRIPT.replace('" ".join(batch)', 'b"small"'))
+    options = {"add": True, "to_files": {"members": "thumbs/{__key__}.jpg"}}
+    for day, rows, calls in ("monday", 6, 6), ("tuesday", 12, 6), ("*", 12, 0):
+        assert len(project.run(f"s3://photos/{day}/*.tar", **options)) == calls
+        assert len(pd.read_parquet("output")) == rows
+    os.unlink("thumbs/monday3.jpg")
+    assert project.run("s3://photos/monday/*.tar", **options) == ["monday3"]
+    assert len(pd.read_parquet("output")) == 12 and len(os.listdir("thumbs")) == 11
+
+
 def test_exact_and_unit_plans_share_rows(project):
     project.add_shards(6, ballast=False)
     assert len(project.run()) == 30

@@ -133,8 +133,19 @@ func openGainedUnit(ctx context.Context, s *Slot, t *Task) (_ *taskUnits, err er
 	if u.GetError() != "" {
 		units.remarks = append(units.remarks, finding.DamagedFile.New(u.GetName(), u.GetName()+": "+u.GetError(), "count", "1"))
 	}
+	units.remarks = append(units.remarks, findLateMembers(t.Spec.GetSpace().GetMap(), u)...)
 	units.release, err = set.HoldGainedUnit(ctx, u, shard)
 	return units, err
+}
+
+// findLateMembers names the members of a shard that are no columns of the data set, unless the map has chosen those.
+func findLateMembers(m *volleyv1.Map, u *volleyv1.Unit) (found []*volleyv1.Finding) {
+	for _, name := range u.GetColumns() {
+		if len(m.GetColumns()) == 0 && !slices.Contains(m.GetData().GetColumns(), name) {
+			found = append(found, finding.LateMember.New(name, fmt.Sprintf("only some batches have the column %q, which the first shards lack", name)))
+		}
+	}
+	return found
 }
 
 // reportShard returns the unit with the numbers of its records.

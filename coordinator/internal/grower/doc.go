@@ -11,4 +11,7 @@
 //
 // In the same way it draws the points of adaptive sweeps, with package tpe, whenever state.PointsWanted asks for some,
 // and journals them (drawWantedPoints in adaptive_sweep.go).
+//
+// A map whose source is still being listed grows by its client's calls. The grower only ends it if those have stopped
+// (watchListing in listing_watch.go).
 package grower

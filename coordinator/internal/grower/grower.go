@@ -25,7 +25,7 @@ type Grower struct {
 	closed  bool
 }
 
-// jobGoroutine controls the goroutine of a growingJob or an adaptiveSweep.
+// jobGoroutine controls the goroutine of a growingJob, an adaptiveSweep or watchListing.
 type jobGoroutine struct {
 	wake chan struct{}
 	stop context.CancelFunc
@@ -61,7 +61,6 @@ func (g *Grower) jobChanged(st *state.State, id uint64) {
 	switch j, growing := st.Job(id), g.jobs[id]; {
 	case j == nil || !j.Live():
 		g.stopJob(id)
-	case state.LacksUnits(j): // its client lists them
 	case !j.AwaitsRecords() && state.PointsWanted(j) == 0 || g.closed:
 	case growing == nil:
 		ctx, cancel := context.WithCancel(context.Background())
@@ -70,6 +69,9 @@ func (g *Grower) jobChanged(st *state.State, id uint64) {
 		run := (&growingJob{grower: g, id: id, spec: j.Spec, hasNewRows: wake}).run
 		if sharding.IsAdaptive(j.Spec) {
 			run = (&adaptiveSweep{engine: g.engine, id: id, spec: j.Spec, wantsPoints: wake}).run
+		}
+		if state.LacksUnits(j) {
+			run = func(ctx context.Context) { watchListing(ctx, g.engine, id) }
 		}
 		g.running.Go(func() { run(ctx) })
 	default:

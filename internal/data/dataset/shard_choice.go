@@ -3,6 +3,7 @@
 package dataset
 
 import (
+	"strings"
 	"slices"
 
 	"github.com/volley-batch/volley/internal/data/table"
@@ -93,6 +94,24 @@ func maySamplesMove(m *volleyv1.Map, adds bool) bool {
 	}
 	return len(names) > 0 && !slices.Contains(names, table.URLColumn)
 }
+
+// AreUnrelated reports whether a job over the map now can neither reuse nor replace a row of a run over was, since
+// their URLs begin differently. It answers true only for maps with units, whose identities may take long to read.
+func AreUnrelated(now, was *volleyv1.Map, adds bool) bool {
+	for _, m := range []*volleyv1.Map{now, was} {
+		if m.GetData().GetUnits() == nil || m.GetOverList() != "" || len(m.GetKeyColumns()) > 0 {
+			return false
+		}
+	}
+	if now.GetFormat() == formatSamples && maySamplesMove(now, adds) {
+		return false
+	}
+	a := cutBeforeWildcard(now.GetOver())
+	b := cutBeforeWildcard(was.GetOver())
+	return !strings.HasPrefix(a, b) && !strings.HasPrefix(b, a)
+}
+
+func cutBeforeWildcard(over string) string { return over[:strings.IndexAny(over+"*", `*?[{\`)] }
 
 // mustCompare reports whether the submit has to read a shard that is not known.
 func (c *shardChoice) mustCompare(shard *volleyv1.Unit) bool {

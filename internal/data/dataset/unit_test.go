@@ -173,3 +173,32 @@ func TestAllDamagedFilesAreNamed(t *testing.T) {
 		t.Errorf("got %v, want 1.jsonl and 3.jsonl", err)
 	}
 }
+
+func TestUnrelatedSources(t *testing.T) {
+	t.Parallel()
+	over := func(pattern string, edit func(*volleyv1.Map)) *volleyv1.Map {
+		m := &volleyv1.Map{Over: "s3://photos/" + pattern, Format: formatSamples, Data: &volleyv1.DataSet{Units: new(volleyv1.UnitPlan)}}
+		if edit != nil {
+			edit(m)
+		}
+		return m
+	}
+	onlyPhotos := func(m *volleyv1.Map) { m.Columns = []string{"jpg"} }
+	for name, c := range map[string]struct {
+		now        *volleyv1.Map
+		adds, want bool
+	}{
+		"another day":            {over("tuesday/*.tar", nil), false, true},
+		"all days":               {over("*/*.tar", nil), false, false},
+		"a part of the day":      {over("monday/1*.tar", nil), false, false},
+		"samples may have moved": {over("tuesday/*.tar", onlyPhotos), false, false},
+		"they are added":         {over("tuesday/*.tar", onlyPhotos), true, true},
+		"a list":                 {over("tuesday/1.tar", func(m *volleyv1.Map) { m.OverList = "files.txt" }), true, false},
+		"keys of its own":        {over("tuesday/*.tar", func(m *volleyv1.Map) { m.KeyColumns = []string{"__key__"} }), true, false},
+		"an exact plan":          {over("tuesday/*.tar", func(m *volleyv1.Map) { m.Data = nil }), true, false},
+	} {
+		if got := AreUnrelated(c.now, over("monday/*.tar", nil), c.adds); got != c.want {
+			t.Errorf("%s: %t", name, got)
+		}
+	}
+}

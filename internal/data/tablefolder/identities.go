@@ -132,8 +132,8 @@ func matchRecords(ctx context.Context, o *Options, r *run, now *volleyv1.DataSet
 		from = was.GetStatIdentities()
 		to = now.GetStatIdentities()
 	}
-	if len(from) == 0 || len(to) == 0 {
-		return numbers, nil // a table and files
+	if len(from) == 0 || len(to) == 0 || isUnrelated(o.Spec, r) {
+		return numbers, nil // the first two are a table and files
 	}
 	offer := func(pieces []*volleyv1.IdentityPiece, isStored bool) sharding.Candidates {
 		c := sharding.Candidates{Free: sharding.NewBitmap(countRecords(pieces)).Complement()}

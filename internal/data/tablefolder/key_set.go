@@ -29,6 +29,9 @@ func (s *keySet) sharesKeysWith(r *run) bool {
 
 // findRecords returns the records of a run that have the key of one of the set's.
 func (s *keySet) findRecords(ctx context.Context, r *run) (*sharding.Bitmap, error) {
+	if isUnrelated(s.spec, r) {
+		return sharding.NewBitmap(dataOf(r.spec).GetRecords()), nil
+	}
 	ours := listPieces(dataOf(s.spec))
 	theirs := listPieces(dataOf(r.spec))
 	sorted := &s.names

@@ -24,6 +24,8 @@ const (
 	maxBundleBytes    = 64 << 20
 	// maxUnbundled is how many small files a run may have to read one by one.
 	maxUnbundled = 5
+	// maxCachedPieceBytes bounds all pieces in memory. Those of a source that is planned by unit are many and small.
+	maxCachedPieceBytes = maxBundleBytes
 )
 
 // RunCache has the run files and the small pieces of identities that were read, so that each is read once. A run file
@@ -34,6 +36,8 @@ type RunCache struct {
 	// files are by path. bundles are by table, and have the last one that was read.
 	files   map[string]cachedFile
 	bundles map[string]bundleContents
+	// pieceBytes is the size of the pieces among files.
+	pieceBytes int
 }
 
 type cachedFile struct {
@@ -87,6 +91,12 @@ func (c *RunCache) put(path string, f cachedFile) {
 	defer c.mu.Unlock()
 	if c.files == nil {
 		c.files = map[string]cachedFile{}
+	}
+	if _, isKnown := c.files[path]; f.Version == pieceVersion && !isKnown {
+		if c.pieceBytes+len(f.Content) > maxCachedPieceBytes {
+			return
+		}
+		c.pieceBytes += len(f.Content)
 	}
 	c.files[path] = f
 }

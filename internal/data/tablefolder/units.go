@@ -28,6 +28,11 @@ func decodeUnits(lists [][]byte) (units []*volleyv1.Unit) {
 	return units
 }
 
+// isUnrelated is dataset.AreUnrelated for a job and a run.
+func isUnrelated(spec *volleyv1.JobSpec, r *run) bool {
+	return dataset.AreUnrelated(spec.GetSpace().GetMap(), r.spec.GetSpace().GetMap(), spec.GetResults().GetAdds())
+}
+
 // planUnits gives Options.Spec its records, if the source is planned by unit.
 func planUnits(ctx context.Context, o *Options, l *listing, runs []*run) (err error) {
 	if o.PlanUnits == nil {

@@ -38,6 +38,7 @@ func Describe(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
 	}
 	if data.GetUnits() != nil { // see TableRun.units
 		described.GetSpace().GetMap().Columns = m.GetColumns()
+		described.GetSpace().GetMap().OverList = m.GetOverList()
 		described.GetSpace().GetMap().GetData().Units = new(volleyv1.UnitPlan)
 	}
 	described.LoginEnv = spec.GetLoginEnv()

@@ -129,6 +129,13 @@ var (
 			"`map_batches` raises an error when the other records are done, unless it has `errors=\"skip\"` and the edition or a rule for this kind.",
 		Edition2027: Warn,
 	})
+	LateMember = define(topicRecords, &Kind{
+		Name:     "late-member",
+		Severity: Info,
+		Meaning: "A shard has a member that the shards which were read before the start do not have, so earlier batches lacked that column. " +
+			"If records have failed, `map_batches` tries them once more with it.",
+		Remedy: "name it in `columns`",
+	})
 	RecordFileUnreadable = define(topicRecords, &Kind{
 		Name:     "record-file-unreadable",
 		Severity: Warning,

@@ -132,12 +132,10 @@ def map_batches(
         entry = functools.partial(serve_batches, options=options)
         if dry_run:
             return shipment.preview("run-batches", own, needs, entry)
-        job = shipment.start("run-batches", own, needs, entry, on_event=lambda _: None)
-        try:
-            _follow_job(job, ends_if_broken=errors == "raise")
-            job._raise_own_failure()
-        finally:
-            job.interrupt()
+        start = functools.partial(shipment.start, "run-batches", own, needs, entry, on_event=lambda _: None)
+        job = _await_job(start(), errors)
+        if needs["reuse"] is not False and _may_have_lacked_members(job):
+            job = _await_job(start(), errors)
         _raise_for_damaged_files(job, errors)
         _report_failures(job, shipment.survey.classes, 0 if prepare is None else batch)  # the source may be in the folder
     return job
@@ -243,6 +241,20 @@ def _to_reuse(given: Any, row_options: dict[str, object]) -> Any:
         return False
     reuse = dict(given) if isinstance(given, Mapping) else {}
     return reuse | {"version": repr(list(row_options.values()))}
+
+
+def _await_job(job: Job, errors: str) -> Job:
+    try:
+        _follow_job(job, ends_if_broken=errors == "raise")
+        job._raise_own_failure()
+    finally:
+        job.interrupt()
+    return job
+
+
+def _may_have_lacked_members(job: Job) -> bool:
+    """Whether records have failed in a job whose tasks found further members in their shards. The table now knows those."""
+    return job.progress.failed > 0 and any(finding.kind == "late-member" for finding in job.warnings)
 
 
 def _follow_job(job: Job, ends_if_broken: bool) -> None:
