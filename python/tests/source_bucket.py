@@ -29,7 +29,9 @@ class SourceBucket(http.server.ThreadingHTTPServer):
 
     def __init__(self, monkeypatch):
         super().__init__(("127.0.0.1", 0), _Handler)
-        self.objects, self.bytes_read, self.before_listing = {}, collections.Counter(), lambda key: None
+        self.objects = {}
+        self.bytes_read = collections.Counter()
+        self.before_listing = lambda key: None
         threading.Thread(target=self.serve_forever, daemon=True).start()
         monkeypatch.setenv("AWS_ENDPOINT_URL", f"http://127.0.0.1:{self.server_port}")
         for name, value in {"ACCESS_KEY_ID": "made-up", "SECRET_ACCESS_KEY": "made-up", "REGION": "us-east-1"}.items():
@@ -48,11 +50,13 @@ class SourceBucket(http.server.ThreadingHTTPServer):
 
 
 class _Handler(http.server.BaseHTTPRequestHandler):
-    protocol_version, wbufsize = "HTTP/1.1", -1
+    protocol_version = "HTTP/1.1"
+    wbufsize = -1
 
     def do_GET(self):
         url = urlsplit(self.path)
-        query, key = dict(parse_qsl(url.query)), unquote(url.path[1:].partition("/")[2])
+        query = dict(parse_qsl(url.query))
+        key = unquote(url.path[1:].partition("/")[2])
         if "list-type" in query:
             return self.list_keys(query)
         if key not in self.server.objects:

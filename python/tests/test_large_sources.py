@@ -13,10 +13,11 @@ from pathlib import Path
 
 import pandas as pd
 import pytest
-import volley
 from processes import wait_until
 from source_bucket import SourceBucket, to_tar
 from test_batch_histories import is_anybody_in
+
+import volley
 
 # The mailbox is a secret, so that its files do not count for reuse.
 SCRIPT = """
@@ -50,7 +51,9 @@ MANY = 21_000
 
 class Project:
     def __init__(self, bucket, mailbox):
-        self.bucket, self.mailbox, self.shards = bucket, mailbox, {}
+        self.bucket = bucket
+        self.mailbox = mailbox
+        self.shards = {}
         Path("label.py").write_text(SCRIPT)
 
     def put_shard(self, name, photos):
@@ -179,12 +182,14 @@ def test_history_of_shards(project, seed):
     chance = random.Random(seed)
     options = {"errors": "skip", "batch": 2} | ({"columns": ["__key__", "jpg"]} if seed % 2 else {})
     project.add_shards(8)
-    done, made = set(), 0
+    done = set()
+    made = 0
     for step in range(5):
         edits = ["change", "repack", "delete", "add", "spoil", "lose", "kill"]
         for edit in chance.sample(edits, 3) if step else ["kill"]:
             name, other = chance.sample(sorted(set(project.shards) - {"~.tar"}), 2)
-            photos, made = project.shards[name], made + 1
+            photos = project.shards[name]
+            made += 1
             if edit in ("change", "spoil"):
                 project.put_shard(name, photos | {chance.choice([*photos, f"new{made}"]): b"bad" if edit == "spoil" else b"y" * made})
             elif edit == "repack":
@@ -206,8 +211,7 @@ def test_history_of_shards(project, seed):
                 assert not list(Path().glob("output/*.parquet")) or pd.read_parquet("output")["__key__"].is_unique
         calls = project.run(**options)
         project.check_table()
-        place = "" if "columns" in options else None
-        records = {(name if place is None else place, key, photo) for name, photos in project.shards.items() for key, photo in photos.items()}
+        records = {("columns" in options or name, *sample) for name, photos in project.shards.items() for sample in photos.items()}
         assert not {key for _, key, _ in records & done} & set(calls), "valid rows were computed again"
         done = {record for record in records if record[2] != b"bad"}
 
@@ -228,7 +232,12 @@ def test_work_begins_during_the_listing_and_survives_a_kill(project):
         project.bucket.put(name, b"")
     Path("label.py").write_text(SCRIPT.replace('photos = batch["jpg" if "jpg" in batch else "bytes"]', 'photos = batch["file"]'))
     may_end = threading.Event()
-    project.bucket.before_listing = lambda key: key > "z/19" and may_end.wait(100) and None
+
+    def hold_last_page(key):
+        if key > "z/19":
+            may_end.wait(150)
+
+    project.bucket.before_listing = hold_last_page
     script = project.start("s3://photos/", columns=["file"])
     wait_until(lambda: list(Path().glob("output/*.parquet")))
     script.send_signal(signal.SIGKILL)

@@ -100,7 +100,8 @@ func listPendingRecords(records, doneOffsets []sharding.Run) (pending []sharding
 
 func openPlannedUnits(ctx context.Context, s *Slot, t *Task) (_ *taskUnits, err error) {
 	units := new(taskUnits)
-	if units.records, err = s.prep.data.recordsOf(t.Index, t.Count); err != nil {
+	units.records, err = s.prep.data.recordsOf(t.Index, t.Count)
+	if err != nil {
 		return nil, err
 	}
 	units.release, err = s.prep.data.HoldUnits(ctx, listPendingRecords(units.records, t.DoneRecords))

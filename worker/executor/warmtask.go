@@ -24,7 +24,8 @@ func newWarmTask(s *Slot, task *Task, r *Result) *warmTask {
 	t := &warmTask{mapTask: newMapTask(s, task)}
 	t.outputs = newTaskOutputs(s, task)
 	var err error
-	if t.units, err = openTaskUnits(s, task); err == nil {
+	t.units, err = openTaskUnits(s, task)
+	if err == nil {
 		err = t.newTracker()
 	}
 	if err != nil {

@@ -87,7 +87,8 @@ func Open(ctx context.Context, spec *volleyv1.JobSpec, blobs Blobs) (*Set, error
 	if s.layout, err = ReadLayout(ctx, data, blobs); err != nil {
 		return nil, err
 	}
-	if s.units, err = readUnitTable(ctx, data, blobs, s.layout); err != nil {
+	s.units, err = readUnitTable(ctx, data, blobs, s.layout)
+	if err != nil {
 		return nil, err
 	}
 	s.cells, err = openCellFiles(ctx, spec, blobs)

@@ -38,7 +38,8 @@ func buildUnit(ctx context.Context, m *volleyv1.Map, at location, cacheDir strin
 	for _, f := range files {
 		b.found.add(f)
 	}
-	if b.blobs, err = newBlobFile(); err != nil {
+	b.blobs, err = newBlobFile()
+	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = b.blobs.f.Close() }() // a temporary file

@@ -185,7 +185,8 @@ func (p *unitPlanner) storeListAndLayout(data *volleyv1.DataSet, list *volleyv1.
 	if err != nil {
 		return err
 	}
-	if data.Units.List, err = p.blobs.put(content); err != nil {
+	data.Units.List, err = p.blobs.put(content)
+	if err != nil {
 		return err
 	}
 	var tasks sharding.LayoutBuilder

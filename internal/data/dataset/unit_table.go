@@ -124,7 +124,8 @@ func openUnit(ctx context.Context, whole *Set, u *volleyv1.Unit, shard *Download
 			return nil, err
 		}
 	}
-	if s.index, err = parseIndex(encoded, 0); err != nil {
+	s.index, err = parseIndex(encoded, 0)
+	if err != nil {
 		return nil, err
 	}
 	if s.index.records() != u.GetRecords() || s.isFiles() != whole.isFiles() {
@@ -140,7 +141,8 @@ func openUnit(ctx context.Context, whole *Set, u *volleyv1.Unit, shard *Download
 	if s.selected != nil {
 		return &s, nil
 	}
-	if s.data.Columns = uniteColumns(s.data.GetColumns(), u.GetColumns()); len(s.data.GetColumns()) > len(whole.data.GetColumns()) {
+	s.data.Columns = uniteColumns(s.data.GetColumns(), u.GetColumns())
+	if len(s.data.GetColumns()) > len(whole.data.GetColumns()) {
 		s.names = nil // each record has names of its own then
 		s.widerColumns, err = json.Marshal(s.data.GetColumns())
 	}

@@ -45,7 +45,8 @@ func planUnits(ctx context.Context, o *Options, l *listing, runs []*run) (err er
 		}
 	}
 	if len(notes.Runs) > 0 {
-		if notes.Pieces, err = listStoredPieces(ctx, o.To, runs); err != nil {
+		notes.Pieces, err = listStoredPieces(ctx, o.To, runs)
+		if err != nil {
 			return err
 		}
 	}

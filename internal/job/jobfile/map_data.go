@@ -75,7 +75,8 @@ func keepRowsOfOtherRecords(r *report, root *node, spec *volleyv1.JobSpec, built
 	switch table := spec.GetResults(); {
 	case table == nil:
 	case table.GetWrittenByTasks():
-		table.Adds = table.GetAdds() || head != nil || (built != nil && built.HasSkippedFiles)
+		hasSkippedFiles := built != nil && built.HasSkippedFiles
+		table.Adds = table.GetAdds() || head != nil || hasSkippedFiles
 	case head != nil:
 		r.errorf(head, "map.head", "remove `results` for the trial", "map.head would drop the other rows of the table")
 	}

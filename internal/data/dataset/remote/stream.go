@@ -39,7 +39,8 @@ func OpenStream(ctx context.Context, pattern string) *Stream {
 	go func() {
 		defer close(s.spans)
 		s.err = listRanges(ctx, lister{clientOf(ctx), bucket, p.scopes[0].prefix, p.scopes[0].flat}, func(span Span) (err error) {
-			if span.Objects, err = keepMatches(p, key, span.Objects); err != nil {
+			span.Objects, err = keepMatches(p, key, span.Objects)
+			if err != nil {
 				return err
 			}
 			select {
