@@ -431,7 +431,7 @@ func (r *runner) followToEnd(ctx context.Context, started launch.Started) (resub
 		r.beginOutput()
 		return true, nil
 	}
-	if started.HadFailures && !job.GetCancelled() {
+	if (started.HadFailures || started.MayLackRecords) && !job.GetCancelled() {
 		r.beginOutput()
 		return true, nil
 	}

@@ -72,6 +72,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 	var jobs []uint64
 	var specs []*volleyv1.JobSpec
 	var addedRecords [][]string
+	var gainedUnits [][]*volleyv1.Unit
 	running := map[*volleyv1.Child]leasedTask{}
 	var places []attemptLocation // of the attempts of a single task
 	var warnings *viewedWarnings // of a single job
@@ -135,6 +136,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 			out.Jobs = append(out.Jobs, d)
 			jobs, specs = append(jobs, job), append(specs, j.Spec)
 			addedRecords = append(addedRecords, j.AddedRecords())
+			gainedUnits = append(gainedUnits, state.GainedUnits(j))
 		}
 	})
 	if err != nil {
@@ -177,6 +179,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 		if p, err := jd.points.Get(jobs[n], specs[n]); err == nil {
 			_ = p.OpenData(ctx, jd.outputs.Blobs) // without it the task has no parameters
 			p.SetAdded(addedRecords[n])
+			p.SetGainedUnits(gainedUnits[n], d.GetJob().GetSize())
 			d.Child.Params = p.ParamsOf(d.Child)
 			p.Close()
 		}

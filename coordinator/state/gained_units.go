@@ -96,6 +96,21 @@ func hasUnknownUnits(j *Job) bool {
 	return LacksUnits(j) || (j.records != nil && uint64(len(j.records.units.list)) < j.records.data.GetUnits().GetUnread())
 }
 
+// expectedRecords is for max_failures, so it errs upwards: an unread shard counts as twice the mean of those that
+// tasks have read, and a job that cannot tell as full.
+func expectedRecords(j *Job) uint64 {
+	m := j.records
+	known := m.data.GetRecords() + m.units.records
+	read := uint64(len(m.units.list))
+	switch {
+	case !hasUnknownUnits(j):
+		return known
+	case LacksUnits(j) || m.units.records == 0:
+		return sharding.MaxRecordsInUnits
+	}
+	return known + 2*m.units.records*(m.data.GetUnits().GetUnread()-read)/read
+}
+
 // checkGainedUnits returns an error unless the units fit into a map.
 func checkGainedUnits(m *mapRecords, units ...*volleyv1.Unit) error {
 	total := m.total()

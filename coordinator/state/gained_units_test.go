@@ -43,7 +43,8 @@ func TestOpenJobGainsRanges(t *testing.T) {
 	if !j.AwaitsRecords() {
 		t.Error("the job may end before its listing")
 	}
-	if j = applyAndReread(t, s, add(2, true), nil, "").Job(1); j.AwaitsRecords() || j.RecordCounts().GetGrowing() {
+	j = applyAndReread(t, s, add(2, true), nil, "").Job(1)
+	if j.AwaitsRecords() || j.RecordCounts().GetGrowing() {
 		t.Error("the job still grows after its listing")
 	}
 }
@@ -73,6 +74,9 @@ func TestShardsGetTheirNumbersOnce(t *testing.T) {
 	j := s.Job(1)
 	if counts := j.RecordCounts(); counts.GetTotal() != 17 || !counts.GetGrowing() {
 		t.Errorf("got %v, want 17 records and more to come", counts)
+	}
+	if got := expectedRecords(j); got != 17+2*7*17/3 {
+		t.Errorf("maxFailures is a share of %d records", got)
 	}
 	if GainedUnitOf(j, 1) != nil || GainedUnitOf(j, 7).GetFirstRecord() != 10 || GainedUnitOf(j, 3).GetFirstRecord() != 15 {
 		t.Errorf("the tasks have the wrong units: %v", GainedUnits(j))

@@ -230,7 +230,13 @@ func (j *Job) HasAllResults() bool {
 	if j.IsFlow() {
 		return j.terminal && firstFailure(j) < 0
 	}
-	return j.terminal && j.failed == 0 && !j.records.allFailed() && !j.mayLackRecords() && !hasTooManyFailedRecords(j, j.taskSucceeded) && j.companionError == ""
+	return j.terminal && !j.records.allFailed() && !j.fallsShort()
+}
+
+// fallsShort reports whether something of a job has failed or is missing.
+func (j *Job) fallsShort() bool {
+	hasFailure := j.failed > 0 || j.companionError != ""
+	return hasFailure || j.mayLackRecords() || hasTooManyFailedRecords(j, j.taskSucceeded)
 }
 
 // Counts of the tasks by state.
@@ -1294,7 +1300,7 @@ func (j *Job) statusReason() string {
 		return finding.DescribeError(j.fatalWarning)
 	case j.multiNode != nil:
 		return multiNodeReason(j)
-	case j.cancel && (j.failed > 0 || j.companionError != "" || j.mayLackRecords() || hasTooManyFailedRecords(j, j.taskSucceeded)):
+	case j.cancel && j.fallsShort():
 		return j.cancelReason
 	case j.companionError != "":
 		return j.companionError

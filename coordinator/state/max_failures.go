@@ -25,7 +25,12 @@ func tooManyFailures(j *Job) string {
 	if hasTooManyFailedRecords(j, func(i uint64) bool { return isLastAttempt(j, i) }) {
 		return maxFailuresReason(m, "records")
 	}
-	allowed, failed := allowedFailures(j, j.Size), j.failed-j.cancelled.Len()-j.depFailed.Len()
+	tasks := j.Size
+	if LacksUnits(j) {
+		tasks = j.MaxSize()
+	}
+	allowed := allowedFailures(j, tasks)
+	failed := j.failed - j.cancelled.Len() - j.depFailed.Len()
 	if failed > allowed && failed-countStoppedOnRequest(j) > allowed {
 		return maxFailuresReason(m, "tasks")
 	}
@@ -50,7 +55,8 @@ func hasTooManyFailedRecords(j *Job, counts func(task uint64) bool) bool {
 	if j.records == nil || j.Spec.GetMaxFailures() == nil {
 		return false
 	}
-	allowed, failed := allowedFailures(j, j.records.data.GetRecords()), uint64(0)
+	allowed := allowedFailures(j, expectedRecords(j))
+	failed := uint64(0)
 	if j.records.failed.Len() <= allowed {
 		return false
 	}

@@ -147,6 +147,16 @@ def test_days_are_added_and_store_their_files(project):
     assert len(pd.read_parquet("output")) == 12 and len(os.listdir("thumbs")) == 11
 
 
+def test_trial_leaves_the_shards_to_the_tasks(project):
+    project.add_shards(12)
+    assert len(project.run(head=7)) == 7
+    for name in "105.tar", "108.tar", "110.tar":
+        project.put_shard(name, project.shards[name] | {f"bad{name[:3]}": b"bad"})
+    assert len(set(project.run(errors="skip", maxFailures="10%"))) == 64 - 7
+    assert project.bucket.bytes_read["~.tar"] == len(BALLAST)
+    project.check_table()
+
+
 def test_exact_and_unit_plans_share_rows(project):
     project.add_shards(6, ballast=False)
     assert len(project.run()) == 30
@@ -171,6 +181,7 @@ def test_damaged_shards_fail_alone(project):
 
     project.bucket.objects.update(whole)
     project.bucket.put("104.tar", whole["104.tar"][0][:1700])
+    del project.shards["106.tar"], project.bucket.objects["106.tar"]
     assert len(project.run(errors="skip", edition=2027)) == 10
     assert "104.tar" in project.errors
     project.check_table()
@@ -260,6 +271,16 @@ def test_work_begins_during_the_listing_and_survives_a_kill(project):
 
 
 @pytest.mark.long
+def test_second_script_joins_during_the_listing(project):
+    names = put_objects(project.bucket)
+    first = project.start("s3://photos/")
+    wait_until(project.list_calls)
+    second = subprocess.run(first.args, capture_output=True, text=True, check=True)
+    assert "following it" in second.stderr and first.communicate()[0].split() == [str(MANY)]
+    assert len(project.list_calls()) == len(names) == len(pd.read_parquet("output"))
+
+
+@pytest.mark.long
 def test_loose_objects_to_the_end(project):
     names = put_objects(project.bucket)
     project.bucket.put(names[-1], b"bad")
@@ -295,6 +316,13 @@ def test_head_tries_the_first_records_and_drops_no_rows(kind):
     assert volley.map_batches(count_bytes, "data", to="output", concurrency=1).progress.reused == 4
     assert volley.map_batches(count_bytes, "data", to="output", head=2, concurrency=1).progress.total == 2
     assert len(pd.read_parquet("output")) == 9
+
+
+def test_head_keeps_the_rows_of_equal_records():
+    Path("votes.csv").write_text("text\nyes\nno\nyes\nmaybe\nyes\nno\n")
+    for options in {}, {"head": 3}, {"head": 3, "reuse": {"version": "2"}}:
+        volley.map_batches(count_bytes, "votes.csv", to="output", concurrency=1, **options)
+        assert sorted(pd.read_parquet("output")["text"]) == ["maybe", "no", "no", "yes", "yes", "yes"]
 
 
 def test_damaged_files_of_a_small_source():

@@ -470,6 +470,9 @@ func (l *Launch) Start(ctx context.Context, plan *Plan) (Started, error) {
 		l.addOwnJob(started.JobID)
 		l.feeder.start(ctx, l.Session.Client, j)
 	}
+	if m := j.Spec.GetSpace().GetMap(); m.GetData().GetUnits() != nil && m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES {
+		started.MayLackRecords = started.Action != Submit
+	}
 	if started.Action == TakeOver {
 		started.HadFailures = l.earlier.kept.GetCounts().GetFailed() > 0
 	}

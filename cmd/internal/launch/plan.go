@@ -113,6 +113,8 @@ type Started struct {
 	Action Action
 	// HadFailures says that tasks of a job that was taken over had failed before. Like every run, this one must repeat them.
 	HadFailures bool
+	// MayLackRecords says that a job that was joined may have listed fewer objects than this run would.
+	MayLackRecords bool
 }
 
 // IsOwn reports whether the job ends with this command.

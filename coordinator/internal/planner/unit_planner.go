@@ -40,16 +40,19 @@ func planUnits(ctx context.Context, pl *Planner, out *plan, now *comparison, job
 }
 
 // haveSameUnits reports whether two maps are over the same source in the same way. Which units each has read itself
-// depends on what its table knew.
+// depends on what its table knew. If a listing was not complete at its submit, its version is not known. Whoever joins
+// therefore plans again afterwards.
 func haveSameUnits(a, b *volleyv1.JobSpec) bool {
 	var maps [2]*volleyv1.Map
+	var units [2]*volleyv1.UnitPlan
 	for i, spec := range []*volleyv1.JobSpec{a, b} {
-		units := points.DataOf(spec).GetUnits()
-		if units == nil || units.GetIsOpen() {
+		units[i] = points.DataOf(spec).GetUnits()
+		if units[i] == nil {
 			return false
 		}
 		maps[i] = proto.CloneOf(spec.GetSpace().GetMap())
-		maps[i].Data = &volleyv1.DataSet{Units: &volleyv1.UnitPlan{SourceVersion: units.GetSourceVersion()}}
+		maps[i].Data = nil
 	}
-	return proto.Equal(maps[0], maps[1])
+	mayBeSame := units[0].GetIsOpen() || units[1].GetIsOpen() || units[0].GetSourceVersion() == units[1].GetSourceVersion()
+	return mayBeSame && proto.Equal(maps[0], maps[1])
 }

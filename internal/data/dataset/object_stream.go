@@ -51,10 +51,13 @@ func listSource(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions
 	}
 	ctx = context.WithValue(ctx, objectStreamKey{}, s)
 	found, err := listFiles(ctx, dir, m)
-	if err == nil && s.isPaused() && !s.wantsFirst {
-		if found.format == formatFiles && o.MayPlanUnits() {
-			return found, s, nil
-		}
+	isDecided := slices.Contains([]volleyv1.MapFormat{formatFiles, formatSamples, formatParquet}, found.format)
+	switch {
+	case err != nil, !s.isPaused():
+	case s.wantsFirst && isDecided: // tables of text may be the first few among other files
+	case !s.wantsFirst && found.format == formatFiles && o.MayPlanUnits():
+		return found, s, nil
+	default:
 		s.enough = 0
 		found, err = listFiles(ctx, dir, m)
 	}

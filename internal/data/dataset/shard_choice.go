@@ -3,8 +3,8 @@
 package dataset
 
 import (
-	"strings"
 	"slices"
+	"strings"
 
 	"github.com/volley-batch/volley/internal/data/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -24,6 +24,8 @@ type TableNotes struct {
 type NotedRun struct {
 	Map   *volleyv1.Map
 	Units []*volleyv1.Unit
+	// IsTrial is that of its ResultTable.
+	IsTrial bool
 }
 
 // shardVersion tells the contents of shards apart.
@@ -44,26 +46,38 @@ type shardChoice struct {
 	changed map[string]bool
 	// mayBeAnywhere says that the table has rows whose samples could now be in any shard.
 	mayBeAnywhere bool
+	// lastReadable has by URL the newest version of a changed shard that can stand in for it.
+	lastReadable map[string]*volleyv1.Unit
+	// triedRecords is how many of the source's first records a trial has done.
+	triedRecords uint64
 }
 
 func newShardChoice(m *volleyv1.Map, adds bool, shards []*volleyv1.Unit, notes TableNotes) *shardChoice {
-	c := &shardChoice{known: map[shardVersion]*volleyv1.Unit{}, changed: map[string]bool{}}
+	c := &shardChoice{known: map[shardVersion]*volleyv1.Unit{}, changed: map[string]bool{}, lastReadable: map[string]*volleyv1.Unit{}}
 	isListed := map[shardVersion]bool{}
 	for _, u := range shards {
 		isListed[versionOf(u)] = true
 	}
 	isMissing := func(digest []byte) bool { return !notes.Pieces[string(digest)] }
 	for _, run := range notes.Runs {
+		isAlike := identifiesAlike(m, run.Map)
 		for _, u := range run.Units {
-			isUsable := u.GetError() == "" && !slices.ContainsFunc(BlobsOfUnit(u), isMissing)
-			if isUsable && isListed[versionOf(u)] && identifiesAlike(m, run.Map) {
+			switch {
+			case u.GetError() != "" || !isAlike || slices.ContainsFunc(BlobsOfUnit(u), isMissing):
+			case isListed[versionOf(u)]:
 				c.known[versionOf(u)] = u
+			case c.lastReadable[u.GetName()] == nil:
+				c.lastReadable[u.GetName()] = u
 			}
 		}
 	}
 	for _, run := range notes.Runs {
 		hasOtherColumns := len(run.Units) > 0 && !hasSameNames(m.GetColumns(), run.Map.GetColumns())
 		if run.Map.GetFormat() != formatSamples || (hasOtherColumns && !adds) {
+			continue
+		}
+		if run.IsTrial && run.Map.GetOver() == m.GetOver() && !adds { // in another place, its few rows would just be dropped
+			c.triedRecords = max(c.triedRecords, run.Map.GetData().GetRecords())
 			continue
 		}
 		c.mayBeAnywhere = c.mayBeAnywhere || len(run.Units) == 0

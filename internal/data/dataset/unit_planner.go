@@ -56,7 +56,7 @@ type unitPlanner struct {
 	shards  []*volleyv1.Unit
 	read    map[shardVersion]*volleyv1.Unit
 	damaged map[shardVersion]*table.Error
-	// mayLoseRows says that the table may have rows from an earlier version of a damaged shard.
+	// mayLoseRows says that the table may have rows of a damaged shard, and no unit that says which.
 	mayLoseRows bool
 
 	// For loose objects. ranges are those that a plan has, and objects counts all that were cut.
@@ -277,9 +277,14 @@ func (p *unitPlanner) chooseShards(ctx context.Context, adds bool, o UnitOptions
 	listAll := func() *volleyv1.UnitList {
 		list := new(volleyv1.UnitList)
 		for _, shard := range p.shards {
-			if u := cmp.Or(choice.known[versionOf(shard)], p.read[versionOf(shard)]); u != nil {
+			u := cmp.Or(choice.known[versionOf(shard)], p.read[versionOf(shard)])
+			isDamaged := p.damaged[versionOf(shard)] != nil
+			if isDamaged { // so that it keeps its rows
+				u = choice.lastReadable[shard.GetName()]
+			}
+			if u != nil {
 				list.Units = append(list.Units, u)
-			} else if p.damaged[versionOf(shard)] == nil {
+			} else if !isDamaged {
 				list.Unread = append(list.Unread, shard)
 			}
 		}
@@ -290,18 +295,34 @@ func (p *unitPlanner) chooseShards(ctx context.Context, adds bool, o UnitOptions
 	if uint64(len(toRead)-len(compared)) >= shardsPerSlot*o.Slots {
 		toRead = compared
 	}
-	mayHaveRows := func(u *volleyv1.Unit) bool { return p.damaged[versionOf(u)] != nil && choice.mustCompare(u) }
+	mayHaveRows := func(u *volleyv1.Unit) bool {
+		return p.damaged[versionOf(u)] != nil && choice.mustCompare(u) && choice.lastReadable[u.GetName()] == nil
+	}
 	for count := min(max(len(p.shards)/shardsPerSample, 1), maxSampledShards); ; count *= 2 {
 		if err := p.readShards(ctx, toRead, o); err != nil {
 			return nil, err
 		}
 		list := listAll()
+		if len(list.GetUnread()) > 0 && countLeadingRecords(list) < choice.triedRecords {
+			toRead = list.GetUnread()[:min(count, len(list.GetUnread()))]
+			continue
+		}
 		if len(list.GetUnread()) == 0 || p.hasNamedColumns(list.GetUnits()) {
 			p.mayLoseRows = slices.ContainsFunc(p.shards, mayHaveRows)
 			return list, p.checkDamage(list)
 		}
 		toRead = spreadOver(list.GetUnread(), count)
 	}
+}
+
+// countLeadingRecords counts the records before the first unread shard.
+func countLeadingRecords(list *volleyv1.UnitList) (records uint64) {
+	for _, u := range list.GetUnits() {
+		if u.GetName() < list.GetUnread()[0].GetName() {
+			records += u.GetRecords()
+		}
+	}
+	return records
 }
 
 // spreadOver returns up to so many shards at even distances, beginning with the first.

@@ -127,18 +127,19 @@ func TestShardChoice(t *testing.T) {
 		want string // for the shards a, b and c: known, read by the submit, or by a task
 	}{
 		"an empty table":                 {plain, false, NotedRun{}, "ttt"},
-		"one is changed, one new":        {plain, false, NotedRun{plain, []*volleyv1.Unit{a, oldB}}, "kst"},
-		"one is gone":                    {plain, false, NotedRun{plain, []*volleyv1.Unit{a, gone}}, "ktt"},
-		"its samples may have moved":     {onlyPhotos, false, NotedRun{onlyPhotos, []*volleyv1.Unit{a, gone}}, "kss"},
-		"nothing can have moved":         {onlyPhotos, false, NotedRun{onlyPhotos, []*volleyv1.Unit{a}}, "ktt"},
-		"another source is added":        {onlyPhotos, true, NotedRun{onlyPhotos, []*volleyv1.Unit{gone}}, "ttt"},
-		"it may replace keys":            {byKey, true, NotedRun{byKey, []*volleyv1.Unit{gone}}, "sss"},
+		"one is changed, one new":        {plain, false, NotedRun{Map: plain, Units: []*volleyv1.Unit{a, oldB}}, "kst"},
+		"one is gone":                    {plain, false, NotedRun{Map: plain, Units: []*volleyv1.Unit{a, gone}}, "ktt"},
+		"its samples may have moved":     {onlyPhotos, false, NotedRun{Map: onlyPhotos, Units: []*volleyv1.Unit{a, gone}}, "kss"},
+		"nothing can have moved":         {onlyPhotos, false, NotedRun{Map: onlyPhotos, Units: []*volleyv1.Unit{a}}, "ktt"},
+		"another source is added":        {onlyPhotos, true, NotedRun{Map: onlyPhotos, Units: []*volleyv1.Unit{gone}}, "ttt"},
+		"it may replace keys":            {byKey, true, NotedRun{Map: byKey, Units: []*volleyv1.Unit{gone}}, "sss"},
 		"an exact plan":                  {plain, false, NotedRun{Map: plain}, "sss"},
-		"other columns":                  {onlyPhotos, false, NotedRun{plain, []*volleyv1.Unit{a}}, "ttt"},
-		"other columns replace the rows": {onlyPhotos, true, NotedRun{plain, []*volleyv1.Unit{a}}, "stt"},
-		"another key":                    {byKey, false, NotedRun{plain, []*volleyv1.Unit{a}}, "stt"},
-		"its identities are lost":        {plain, false, NotedRun{plain, []*volleyv1.Unit{shard("c", "1")}}, "tts"},
-		"it was damaged":                 {plain, false, NotedRun{plain, []*volleyv1.Unit{{Name: "a", Etag: "1", Error: "cut off"}}}, "ttt"},
+		"a trial":                        {plain, false, NotedRun{Map: plain, IsTrial: true}, "ttt"},
+		"other columns":                  {onlyPhotos, false, NotedRun{Map: plain, Units: []*volleyv1.Unit{a}}, "ttt"},
+		"other columns replace the rows": {onlyPhotos, true, NotedRun{Map: plain, Units: []*volleyv1.Unit{a}}, "stt"},
+		"another key":                    {byKey, false, NotedRun{Map: plain, Units: []*volleyv1.Unit{a}}, "stt"},
+		"its identities are lost":        {plain, false, NotedRun{Map: plain, Units: []*volleyv1.Unit{shard("c", "1")}}, "tts"},
+		"it was damaged":                 {plain, false, NotedRun{Map: plain, Units: []*volleyv1.Unit{{Name: "a", Etag: "1", Error: "cut off"}}}, "ttt"},
 	} {
 		shards := []*volleyv1.Unit{a, shard("b", "1"), shard("c", "1")}
 		choice := newShardChoice(c.now, c.adds, shards, TableNotes{Runs: []NotedRun{c.run}, Pieces: map[string]bool{"a1": true}})

@@ -40,10 +40,12 @@ func (s *keySet) findRecords(ctx context.Context, r *run) (*sharding.Bitmap, err
 		theirs = theirs[:1]
 		sorted = &s.keys
 	}
+	isTrial := s.spec.GetResults().GetIsTrial()
 	isOurs := map[string]bool{} // by digest: the pieces whose records all count
 	for _, p := range eachPiece(ours) {
-		isOurs[string(p.GetDigest())] = s.only == nil
+		isOurs[string(p.GetDigest())] = s.only == nil && !isTrial
 	}
+	replaced := map[uint64]int{} // by key, for a trial
 	found := sharding.NewBitmap(dataOf(r.spec).GetRecords())
 	for first, p := range eachPiece(theirs) {
 		if isOurs[string(p.GetDigest())] { // after a few edits, most are
@@ -58,8 +60,14 @@ func (s *keySet) findRecords(ctx context.Context, r *run) (*sharding.Bitmap, err
 			return nil, err
 		}
 		for n, id := range ids {
-			if _, ok := slices.BinarySearch(*sorted, id); ok {
-				found.Add(sharding.Run{First: first + uint64(n), Count: 1})
+			at, _ := slices.BinarySearch(*sorted, id)
+			at += replaced[id]
+			if at >= len(*sorted) || (*sorted)[at] != id {
+				continue
+			}
+			found.Add(sharding.Run{First: first + uint64(n), Count: 1})
+			if isTrial {
+				replaced[id]++
 			}
 		}
 	}

@@ -41,7 +41,7 @@ func planUnits(ctx context.Context, o *Options, l *listing, runs []*run) (err er
 	notes := dataset.TableNotes{HasRows: len(l.files)+len(l.aside)+len(l.writerParts)+len(runs) > 0, Pieces: map[string]bool{}}
 	for _, r := range runs {
 		if r.spec != nil {
-			notes.Runs = append(notes.Runs, dataset.NotedRun{Map: r.spec.GetSpace().GetMap(), Units: decodeUnits(r.message.GetUnits())})
+			notes.Runs = append(notes.Runs, dataset.NotedRun{Map: r.spec.GetSpace().GetMap(), Units: decodeUnits(r.message.GetUnits()), IsTrial: r.spec.GetResults().GetIsTrial()})
 		}
 	}
 	if len(notes.Runs) > 0 {

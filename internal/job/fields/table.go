@@ -371,6 +371,7 @@ var table = []message{
 		{"folder_id", 9, nobody, incidental, ""},
 		{"inventory", 9, nobody, incidental, ""},
 		{"adds", 10, both, 0, "results.add"},
+		{"is_trial", 11, both, 0, "map.head"},
 		{"history", 6, nobody, incidental, ""},
 		{"file_folders", 11, both, 0, "results.files"},
 		{"file_folder_inodes", 11, nobody, incidental, ""},

@@ -76,7 +76,8 @@ func keepRowsOfOtherRecords(r *report, root *node, spec *volleyv1.JobSpec, built
 	case table == nil:
 	case table.GetWrittenByTasks():
 		hasSkippedFiles := built != nil && built.HasSkippedFiles
-		table.Adds = table.GetAdds() || head != nil || hasSkippedFiles
+		table.IsTrial = head != nil
+		table.Adds = table.GetAdds() || table.GetIsTrial() || hasSkippedFiles
 	case head != nil:
 		r.errorf(head, "map.head", "remove `results` for the trial", "map.head would drop the other rows of the table")
 	}
@@ -141,7 +142,10 @@ func warnOfTable(r *report, root *node, path string, warnings []*volleyv1.Findin
 		if line := finding.Value(w, table.LineValue); line != "" {
 			place += ":" + line
 		}
-		r.warn(root.find(path).node.location(), withPrefix(place, w))
+		if place != "" {
+			w = withPrefix(place, w)
+		}
+		r.warn(root.find(path).node.location(), w)
 	}
 }
 

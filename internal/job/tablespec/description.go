@@ -26,7 +26,7 @@ func Describe(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
 		Name: spec.GetName(), Queue: spec.GetQueue(), Run: digestCommand(spec), Workdir: spec.GetWorkdir(), SubmitDir: spec.GetSubmitDir(),
 		Inputs: spec.GetInputs(), JobInputs: spec.GetJobInputs(), Outputs: spec.GetOutputs(), Metric: spec.GetMetric(), Container: spec.GetContainer(),
 		Resources: spec.GetResources(), Placement: spec.GetPlacement(), FindsOpened: spec.GetFindsOpened(), Provenance: proto.CloneOf(spec.GetProvenance()),
-		Results: &volleyv1.ResultTable{WrittenByTasks: true, Adds: spec.GetResults().GetAdds()},
+		Results: &volleyv1.ResultTable{WrittenByTasks: true, Adds: spec.GetResults().GetAdds(), IsTrial: spec.GetResults().GetIsTrial()},
 		Space: &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: &volleyv1.Map{
 			Over: m.GetOver(), Format: m.GetFormat(), Serve: m.GetServe(), Copy: m.GetCopy(), KeyColumns: m.GetKeyColumns(),
 			EachDay: m.EachDay, OverHasDay: m.GetOverHasDay(),

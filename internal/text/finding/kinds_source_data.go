@@ -125,7 +125,7 @@ var (
 	DamagedFile = define(topicRecords, &Kind{
 		Name:     "damaged-file",
 		Severity: Critical,
-		Meaning: "A tar or Parquet file of the source is cut off or malformed. Its records are left out, and the rows that they already have stay. " +
+		Meaning: "A tar or Parquet file of the source is cut off or malformed. Its records are left out. If the table may have rows of them and cannot tell which, the run drops no rows, as with `add=True`. " +
 			"`map_batches` raises an error when the other records are done, unless it has `errors=\"skip\"` and the edition or a rule for this kind.",
 		Edition2027: Warn,
 	})

@@ -192,6 +192,9 @@ type ResultTable struct {
 	// With written_by_tasks: the job replaces only the rows of records with the keys
 	// of its own, and leaves all others.
 	Adds bool `protobuf:"varint,6,opt,name=adds,proto3" json:"adds,omitempty"`
+	// With adds: the job has only the first records of its source. Of several records
+	// with one key it replaces only as many as it has itself.
+	IsTrial bool `protobuf:"varint,1290,opt,name=is_trial,json=isTrial,proto3" json:"is_trial,omitempty"`
 	// What the folder knew of its rows. It is set and dropped with `inventory`, and
 	// an older program may skip it.
 	History *TableHistory `protobuf:"bytes,7,opt,name=history,proto3" json:"history,omitempty"`
@@ -276,6 +279,13 @@ func (x *ResultTable) GetInventory() []byte {
 func (x *ResultTable) GetAdds() bool {
 	if x != nil {
 		return x.Adds
+	}
+	return false
+}
+
+func (x *ResultTable) GetIsTrial() bool {
+	if x != nil {
+		return x.IsTrial
 	}
 	return false
 }
@@ -388,7 +398,7 @@ const file_volley_v1_companion_proto_rawDesc = "" +
 	"\x0echooses_points\x18\xfc\a \x01(\bB\x04\x80\xd3\x18\n" +
 	"R\rchoosesPoints\x12\"\n" +
 	"\tfor_files\x18\x9e\n" +
-	" \x01(\bB\x04\x80\xd3\x18\vR\bforFiles\"\xfa\x02\n" +
+	" \x01(\bB\x04\x80\xd3\x18\vR\bforFiles\"\x9c\x03\n" +
 	"\vResultTable\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\x12\x16\n" +
 	"\x06format\x18\x02 \x01(\tR\x06format\x12.\n" +
@@ -396,7 +406,9 @@ const file_volley_v1_companion_proto_rawDesc = "" +
 	"\tfolder_id\x18\x04 \x01(\tB\x04\x80\xd3\x18\tR\bfolderId\x12\"\n" +
 	"\tinventory\x18\x05 \x01(\fB\x04\x80\xd3\x18\tR\tinventory\x12\x18\n" +
 	"\x04adds\x18\x06 \x01(\bB\x04\x80\xd3\x18\n" +
-	"R\x04adds\x121\n" +
+	"R\x04adds\x12 \n" +
+	"\bis_trial\x18\x8a\n" +
+	" \x01(\bB\x04\x80\xd3\x18\vR\aisTrial\x121\n" +
 	"\ahistory\x18\a \x01(\v2\x17.volley.v1.TableHistoryR\ahistory\x12(\n" +
 	"\ffile_folders\x18\x9f\n" +
 	" \x03(\tB\x04\x80\xd3\x18\vR\vfileFolders\x123\n" +

@@ -4748,7 +4748,7 @@ type UnitPlan struct {
 	Unread uint64 `protobuf:"varint,3,opt,name=unread,proto3" json:"unread,omitempty"`
 	// The listing goes on, and AddUnits brings the rest. The table has no rows.
 	IsOpen bool `protobuf:"varint,4,opt,name=is_open,json=isOpen,proto3" json:"is_open,omitempty"`
-	// A hash of the names and versions of all that was listed, unless it is open.
+	// A hash of the names and versions of all that was listed. 0: it is open.
 	SourceVersion uint64 `protobuf:"fixed64,5,opt,name=source_version,json=sourceVersion,proto3" json:"source_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
