@@ -65,7 +65,7 @@ func (s *historyService) ListHistories(req *volleyv1.ListHistoriesRequest, strea
 		var page []taskHistory
 		if err := request.ViewJobByNumber(ctx, s.engine, job, func(st *state.State, j *state.Job) {
 			page = scan.nextPage(st, j)
-			params.FollowJob(j)
+			jobresults.ExtendPoints(params, j)
 		}); err != nil {
 			return err
 		}

@@ -247,7 +247,7 @@ func (r *rowReader) read(ctx context.Context, limit int) ([]*volleyv1.Child, err
 	var running map[*volleyv1.Child]leasedTask
 	var histories []taskHistory
 	err := request.ViewJobByNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
-		r.points.FollowJob(j)
+		jobresults.ExtendPoints(r.points, j)
 		size := 0
 		for scanned := 0; r.next < j.Size && len(out) < limit && scanned < maxScan && size < jobresults.RowBytes; scanned++ {
 			if r.touched && scanned&0x3ff == 0 {
@@ -321,7 +321,7 @@ func (r *rowReader) ranked(ctx context.Context, limit uint64) (func(context.Cont
 		var stored jobresults.StoredOutputs
 		var histories []taskHistory
 		err := request.ViewJobByNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
-			r.points.FollowJob(j)
+			jobresults.ExtendPoints(r.points, j)
 			size := 0
 			for len(best) > 0 && len(out) < limit && size < jobresults.RowBytes {
 				c := st.Task(j, best[0].Index)
@@ -377,7 +377,7 @@ func (r *rowReader) rankByMetric(ctx context.Context, limit uint64) ([]state.Bes
 	}
 	for part := range slices.Chunk(blocks, jobresults.BlocksPerView) {
 		if err := request.ViewJobByNumber(ctx, r.engine, r.job, func(_ *state.State, j *state.Job) {
-			r.points.FollowJob(j)
+			jobresults.ExtendPoints(r.points, j)
 			before := len(best)
 			for _, b := range part {
 				best = j.AppendRanked(best, b)

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -60,7 +61,7 @@ func (s *taskSummarizer) viewInSteps(ctx context.Context, n uint64, step func(*s
 func (s *taskSummarizer) countRanges(ctx context.Context, first, end uint64) error {
 	err := request.ViewJobByNumber(ctx, s.rows.engine, s.rows.job, func(_ *state.State, j *state.Job) {
 		s.counter.Blocks, end = j.Blocks(), min(end, state.TasksInUse(j))
-		s.rows.points.FollowJob(j)
+		jobresults.ExtendPoints(s.rows.points, j)
 	})
 	if err != nil || first >= end {
 		return err

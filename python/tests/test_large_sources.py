@@ -111,6 +111,7 @@ def test_each_shard_is_read_once(project):
     assert len(project.run()) == 62
     assert project.output.split() == ["62"]
     project.check_table()
+    assert "late-member" in subprocess.check_output([os.environ["VOLLEY_BINARY"], "show", "1", "--output=json"], text=True)
     assert "txt" in pd.read_parquet("output").set_index("__key__")["members"]["more"]
     read_twice = [key for key, (content, _) in project.bucket.objects.items() if project.bucket.bytes_read[key] > len(content)]
     assert read_twice == ["101.tar"], "only the shard that tells the columns"
@@ -276,7 +277,7 @@ def test_second_script_joins_during_the_listing(project):
     first = project.start("s3://photos/")
     wait_until(project.list_calls)
     second = subprocess.run(first.args, capture_output=True, text=True, check=True)
-    assert "following it" in second.stderr and first.communicate()[0].split() == [str(MANY)]
+    assert second.stdout.split() == first.communicate()[0].split() == [str(MANY)]
     assert len(project.list_calls()) == len(names) == len(pd.read_parquet("output"))
 
 

@@ -317,3 +317,16 @@ def test_embeddings_stay_with_their_records_when_the_source_is_shuffled():
         want = {name: values.tolist() for name, values in ({"id": ids} | embed({"id": ids})).items()}
         assert pq.read_table("embeddings").sort_by("id").to_pydict() == want
     assert [row["id"] for row in job.results()] == pq.read_table("in.parquet")["id"].to_pylist()
+
+
+def test_adding_run_does_not_drop_the_history_in_a_changed_merged_file():
+    def add(day):
+        volley.map_batches(lambda batch: {"size": [1]}, [{"id": day}], to="output", add=True, edition=2027, concurrency=1)
+
+    for day in "abcd":
+        add(day)
+    (merged,) = Path("output").glob("*.parquet")
+    pq.write_table(pq.read_table(merged).drop_columns("size").append_column("size", [[99] * 4]), merged)
+    with pytest.raises(volley.VolleyError, match="other-rows-dropped"):
+        add("d")
+    assert pq.read_table("output")["size"].to_pylist() == [99] * 4

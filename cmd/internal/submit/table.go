@@ -174,7 +174,11 @@ func (t tableOpener) warnOfDrop(spec *volleyv1.JobSpec, opened *tablefolder.Open
 	rows := published - min(spec.GetResults().GetHistory().GetStayingRows(), published)
 	hasFinalRecords := spec.GetDeferred().GetRecords() == nil
 	isLoss := hasFinalRecords && losesOtherRows(spec.GetResults(), opened.History, published)
+	// A merged file has the rows of many runs, and all of them leave with it.
+	losesMergedRows := spec.GetResults().GetAdds() && spec.GetResults().GetCompacts() && len(opened.ChangedLeaving) > 0
 	switch {
+	case losesMergedRows:
+		return dropWarning(finding.OtherRowsDropped, spec, opened.WholeRows, t.job)
 	case isLoss && t.reuses:
 		return dropWarning(finding.OtherRowsDropped, spec, opened.History.OfOtherRecords, t.job)
 	case isLoss:

@@ -38,7 +38,7 @@ func planUnits(ctx context.Context, t tableOpener, spec *volleyv1.JobSpec, notes
 	if j.options.Remote || spec.GetPlacement().GetPool() != "" {
 		o.Slots = slotsOfCluster
 	}
-	o.Slots = cmp.Or(uint64(spec.GetConcurrency()), o.Slots)
+	o.Slots = cmp.Or(spec.GetConcurrency(), o.Slots)
 	units, warnings, err := j.Data.PlanUnits(ctx, spec, o)
 	if err != nil {
 		return nil, &sourceError{err}

@@ -58,7 +58,7 @@ func Follow(outputs *OutputStore, job uint64, p *points.Points, req *volleyv1.Li
 		progress, ended := &Progress{ID: job, Spec: p.Spec}, false
 		err := request.ViewJobByNumber(ctx, outputs.engine, job, func(_ *state.State, j *state.Job) {
 			progress.Size, progress.Blocks, ended = j.Size, j.Blocks(), j.Terminal() || j.TasksEnded()
-			p.FollowJob(j)
+			ExtendPoints(p, j)
 			before, counts = counts, [2]uint64{j.Counts().GetSucceeded(), j.RecordCounts().GetDone()}
 		})
 		if err == nil && (first || ended || counts != before) {

@@ -109,7 +109,7 @@ func (l *recordLister) readStates(ctx context.Context, byMetric bool) (wanted *s
 	j := &Progress{ID: l.job, Spec: l.points.Spec}
 	if err := ViewEarlierJob(ctx, l.engine, l.job, func(job *state.Job) {
 		j.Size, j.Blocks = job.Size, job.Blocks()
-		l.points.FollowJob(job)
+		ExtendPoints(l.points, job)
 	}); err != nil {
 		return nil, err
 	}

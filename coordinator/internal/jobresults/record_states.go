@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/dataset"
@@ -158,4 +159,10 @@ func AddEarlierRecords(ctx context.Context, blobs dataset.Blobs, earlier []*voll
 		}
 	}
 	return nil
+}
+
+// ExtendPoints gives the points of a job what that has gained since its submit. It is called in a view.
+func ExtendPoints(p *points.Points, j *state.Job) {
+	p.SetAdded(j.AddedRecords())
+	p.SetGainedUnits(state.GainedUnits(j), j.Size)
 }

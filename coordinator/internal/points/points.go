@@ -13,7 +13,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/secret"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
@@ -73,12 +72,6 @@ func (p *Points) OpenData(ctx context.Context, blobs dataset.Blobs) (err error) 
 		p.Records.SkipBulk()
 	}
 	return nil
-}
-
-// FollowJob gives the points what a job has gained since its submit. It is called in a view.
-func (p *Points) FollowJob(j *state.Job) {
-	p.SetAdded(j.AddedRecords())
-	p.SetGainedUnits(state.GainedUnits(j), j.Size)
 }
 
 // SetGainedUnits is dataset.Set.WithGainedUnits for the open data set.

@@ -81,7 +81,7 @@ func TestShardsHaveTheIdentitiesOfAnExactPlan(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer exact.Close() //nolint:errcheck // a temporary file
+		t.Cleanup(func() { _ = exact.Close() })
 		found, err := listFiles(t.Context(), dir, m)
 		if err != nil {
 			t.Fatal(err)
