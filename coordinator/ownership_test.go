@@ -276,7 +276,7 @@ var otherCalls = strings.Fields(`
 	GetUsage ListShares PutShare DeleteShare ListQuotas PutQuota DeleteQuota GetSharePolicy PutSharePolicy`)
 
 // privilegedCalls have all of any job, and are for admins or workers.
-var privilegedCalls = strings.Fields(`BackupCoordinator Connect Exec GetBlock CopyImage PutOutput PutOutputs GetObject PutObject ListObjects DeleteObjects RemoveBlobs ServeShell`)
+var privilegedCalls = strings.Fields(`BackupCoordinator Connect Exec GetBlock CopyImage PutOutput PutOutputs GetObject PutObject ListObjects DeleteObjects RemoveBlobs ServeShell OpenUnit`)
 
 // TestOwnership makes every call of the API as each of ann's colleagues. It fails for a call that is in
 // none of the lists above.

@@ -18,7 +18,7 @@ import (
 
 // privateFields are those that strangers must not see, in messages of which they see others.
 var privateFields = map[protoreflect.Name]string{
-	"JobDetail":    "place",
+	"JobDetail":    "place s3_login",
 	"Job":          "failure companion_error best best_per_value metric definition tags share_identifier bill task_warnings warnings found_kinds",
 	"Wait":         "detail key done_bytes total_bytes",
 	"Child":        "files stopped params output metric score_group score_step workdir saved record_name record_task param_types part_rows",
