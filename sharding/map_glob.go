@@ -3,6 +3,7 @@
 package sharding
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -158,7 +159,9 @@ type globWalk struct {
 	// pattern followed by an empty one.
 	elements []string
 	files    []FoundFile
-	failed   string // the directory that could not be read
+	// plainFiles are the matches that are no links. They join files when their root has been searched.
+	plainFiles statQueue
+	failed     string // the directory that could not be read
 	// searched has the directories that a `**` has entered. links are those that one is still to
 	// follow: they come last, so that a file with two paths gets the one without a link.
 	searched map[searchedDir]bool
@@ -172,7 +175,7 @@ type globWalk struct {
 
 // globDir is a directory to visit, with the positions of the patterns that its entries are matched against.
 type globDir struct {
-	path, realPath string
+	path, realPath string // clean
 	at             []int
 }
 
@@ -250,7 +253,7 @@ func (w *globWalk) visitRoot(root string, at []int) error {
 		return err
 	}
 	w.searched, w.links, w.behindLink = map[searchedDir]bool{}, nil, false
-	err = w.visitDir(globDir{root, realRoot, at})
+	err = w.visitDir(globDir{filepath.Clean(root), realRoot, at})
 	w.behindLink = true
 	for i := 0; err == nil && i < len(w.links); i++ {
 		link := w.links[i]
@@ -259,7 +262,9 @@ func (w *globWalk) visitRoot(root string, at []int) error {
 			err = w.visitDir(link)
 		}
 	}
-	return err
+	var statErr error
+	w.files, statErr = w.plainFiles.finish(w.ctx, w.files)
+	return cmp.Or(statErr, err) // in the order of the walk
 }
 
 // unsearched returns the positions for a directory that the `**` at the positions stars enter.
@@ -324,7 +329,7 @@ func (w *globWalk) visitEntry(parent globDir, e fs.DirEntry) error {
 	if !accept && (below == nil && stars == nil || !e.IsDir() && !isLink) {
 		return nil
 	}
-	full := filepath.Join(parent.path, e.Name())
+	full := strings.TrimSuffix(parent.path, "/") + "/" + e.Name() // both are clean
 	if e.IsDir() {
 		realPath := filepath.Join(parent.realPath, e.Name())
 		for _, p := range w.unsearched(realPath, stars) {
@@ -332,15 +337,18 @@ func (w *globWalk) visitEntry(parent globDir, e fs.DirEntry) error {
 		}
 		return w.visitDir(globDir{full, realPath, below})
 	}
-	if !isLink && !e.Type().IsRegular() {
-		return nil
+	if !isLink {
+		if e.Type().IsRegular() {
+			w.plainFiles.add(w.ctx, full)
+		}
+		return w.checkCount()
 	}
 	info, err := os.Stat(full)
 	if err != nil && !accept && below == nil {
 		w.deadLinks = append(w.deadLinks, full)
 		return nil
 	}
-	isDeadFile := err != nil && isLink && accept
+	isDeadFile := err != nil && accept
 	if isDeadFile && w.keepsDeadLinks {
 		return w.addFile(FoundFile{full, 0, DeadLinkTime})
 	}
@@ -368,9 +376,13 @@ func (w *globWalk) visitEntry(parent globDir, e fs.DirEntry) error {
 }
 
 func (w *globWalk) addFile(f FoundFile) error {
-	if len(w.files) == maxFiles {
+	w.files = append(w.files, f)
+	return w.checkCount()
+}
+
+func (w *globWalk) checkCount() error {
+	if len(w.files)+w.plainFiles.files > maxFiles {
 		return fmt.Errorf("more than %d files", maxFiles)
 	}
-	w.files = append(w.files, f)
 	return nil
 }
