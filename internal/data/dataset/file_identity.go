@@ -4,9 +4,7 @@ package dataset
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
-	"io"
 	"runtime"
 	"sync/atomic"
 
@@ -36,39 +34,29 @@ const (
 // has its statIdentity: its task may be able to read it, or else fails alone.
 func hashFiles(ctx context.Context, at location, files *fileList, names nameUse) ([]uint64, error) {
 	ids := make([]uint64, files.n)
+	// More goroutines than processors, for file systems on a network.
+	goroutines := min(files.n, max(runtime.GOMAXPROCS(0), 8), 32)
+	inARow := 1 // few files may be large ones, which all goroutines should share
+	if files.n > goroutines*listRestart*listRestart {
+		inARow = listRestart
+	}
 	var next atomic.Int64
 	g, ctx := errgroup.WithContext(ctx)
-	// More goroutines than processors, for file systems on a network.
-	for range min(files.n, max(runtime.GOMAXPROCS(0), 8), 32) {
-		g.Go(func() error {
-			sum, buf := sha256.New(), make([]byte, 128<<10)
-			for i := int(next.Add(1) - 1); i < files.n; i = int(next.Add(1) - 1) {
-				if ctx.Err() != nil {
-					return context.Cause(ctx)
-				}
-				f := files.at(i)
-				identified := f
-				if names == withoutNames {
-					identified.name = ""
-				}
-				content, err := at.open(ctx, f)
-				if err != nil {
-					if changed := at.check(f); changed != nil {
-						return changed
+	for range goroutines {
+		g.Go(func() (err error) {
+			hasher := newFileHasher(at, names)
+			var cursor fileCursor
+			for {
+				end := int(next.Add(int64(inARow)))
+				for i := end - inARow; i < min(end, files.n); i++ {
+					if ids[i], err = hasher.identify(ctx, cursor.at(files, i)); err != nil {
+						return err
 					}
-					ids[i] = statIdentity(at, identified)
-					continue
 				}
-				sum.Reset()
-				sum.Write(appendText(append(buf[:0], hashedFile), identified.name))
-				_, err = io.CopyBuffer(sum, io.NewSectionReader(content, 0, f.size), buf)
-				_ = content.Close() // opened for reading
-				if err != nil {
-					return fileError(f.name, err)
+				if end >= files.n {
+					return nil
 				}
-				ids[i] = binary.LittleEndian.Uint64(sum.Sum(buf[:0]))
 			}
-			return nil
 		})
 	}
 	return ids, g.Wait()

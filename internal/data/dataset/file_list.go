@@ -5,6 +5,7 @@ package dataset
 import (
 	"encoding/binary"
 
+	"github.com/volley-batch/volley/internal/sys/plainfile"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -22,6 +23,10 @@ type listedFile struct {
 
 // isDeadLink reports whether this is a link that could not be followed. It is a record, which fails when it is read.
 func (f listedFile) isDeadLink() bool { return f.size == 0 && f.modTime == sharding.DeadLinkTime }
+
+func (f listedFile) version() plainfile.Version {
+	return plainfile.Version{Size: f.size, ModTime: f.modTime}
+}
 
 // fileList holds files in their encoded form, about 20 bytes each, since there may be millions. An entry
 // is: the length of the prefix that its name shares with the one before, the rest of the name, the size,
@@ -95,20 +100,11 @@ func (l *fileList) at(i int) listedFile {
 	return f
 }
 
-// eachFile yields the entries in order. It decodes each once, whereas at begins at the last restart.
+// eachFile yields the entries in order.
 func (l *fileList) eachFile(yield func(int, listedFile) bool) {
-	d := decoder{rest: l.data}
-	var f listedFile
+	var cursor fileCursor
 	for i := range l.n {
-		if i%listRestart == 0 {
-			f = listedFile{}
-		}
-		shared := d.uint()
-		f.name = f.name[:shared] + string(d.bytes())
-		f.size = int64(d.uint())
-		f.modTime += d.int()
-		f.etag = string(d.bytes())
-		if !yield(i, f) {
+		if !yield(i, cursor.at(l, i)) {
 			return
 		}
 	}

@@ -29,3 +29,21 @@ func TestFileListInOrderAndByNumber(t *testing.T) {
 		}
 	}
 }
+
+func TestFileCursorMovesInAnyOrder(t *testing.T) {
+	var lists [2]fileList
+	for i := range 2 * (2*listRestart + 3) {
+		lists[i%2].add(listedFile{name: fmt.Sprint("photos/", i*7), size: int64(i), modTime: int64(i%7 - 2), etag: strings.Repeat("e", i%3)})
+	}
+	var cursor fileCursor
+	for from := range lists[0].n {
+		for to := range lists[0].n {
+			for n := range lists {
+				cursor.at(&lists[0], from)
+				if got, want := cursor.at(&lists[n], to), lists[n].at(to); got != want {
+					t.Fatalf("from %d to %d of list %d: got %v, want %v", from, to, n, got, want)
+				}
+			}
+		}
+	}
+}

@@ -25,6 +25,7 @@ type Reader struct {
 	set       *Set
 	whole     *Set
 	cursor    tableCursor
+	files     fileCursor
 	localPath func(record uint64) string
 	unchecked bool
 	// givesPaths: see GiveCellPaths.
@@ -195,11 +196,12 @@ func (r *Reader) moveTo(record uint64) error {
 // file returns the values of fileColumns.
 func (r *Reader) file(record uint64) (values [3]string, err error) {
 	at := r.set.at
-	f := r.set.fileAt(record)
+	f := r.files.at(&r.set.index.files, int(record-r.set.firstRecord))
 	var where string
 	if !r.set.IsRemote() {
-		if where = at.path(f); !r.unchecked {
-			err = at.check(f)
+		where = at.path(f)
+		if !r.unchecked {
+			err = at.checkPath(f, where)
 		}
 	} else if r.localPath != nil {
 		where = r.localPath(record)

@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
@@ -46,10 +47,20 @@ type location struct {
 func (l location) path(f listedFile) string {
 	path := f.name
 	if !filepath.IsAbs(path) {
-		path = filepath.Join(l.dir, path)
+		path = joinPath(l.dir, path)
 	}
 	if l.inCopy != nil {
 		return l.inCopy(path)
+	}
+	return path
+}
+
+// joinPath is filepath.Join, but does not spend its time on a result that is plainly clean.
+func joinPath(dir, name string) string {
+	path := dir + "/" + name
+	mayHaveSteps := strings.Contains(path, "/.") || strings.Contains(path, "//")
+	if mayHaveSteps || !filepath.IsAbs(dir) || strings.HasSuffix(path, "/") {
+		return filepath.Join(dir, name)
 	}
 	return path
 }
@@ -70,20 +81,23 @@ func (l location) object(f listedFile) remote.Object {
 }
 
 // check returns an error if a local file is gone or has changed.
-func (l location) check(f listedFile) error {
-	if f.isDeadLink() {
-		return nil
+func (l location) check(f listedFile) error { return l.checkPath(f, l.path(f)) }
+
+// checkPath is check for a caller that has the file's path.
+func (l location) checkPath(f listedFile, path string) error {
+	isAsListed := f.isDeadLink()
+	if !isAsListed {
+		l.rights.Try(func() { isAsListed = plainfile.HasVersion(path, f.version()) })
 	}
-	info, err := l.rights.Stat(l.path(f))
-	if err == nil && sharding.CheckUnchanged(info, f.name, f.size, f.modTime) == nil {
+	if isAsListed {
 		return nil
 	}
 	// The listing may be newer than what this machine remembers of a file server.
-	info, err = filerights.Get(l.rights, func() (fs.FileInfo, error) { return netfs.Stat(l.path(f)) })
+	info, err := filerights.Get(l.rights, func() (fs.FileInfo, error) { return netfs.Stat(path) })
 	if err == nil {
 		return sharding.CheckUnchanged(info, f.name, f.size, f.modTime)
 	}
-	if elsewhere := sharding.NotOnThisNode(filepath.Dir(l.path(f))); elsewhere != nil {
+	if elsewhere := sharding.NotOnThisNode(filepath.Dir(path)); elsewhere != nil {
 		return elsewhere
 	}
 	return &sharding.Error{Path: "map.over", Value: f.name, Msg: "cannot be read any more", Err: err, Offset: -1}

@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package dataset
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"hash"
+	"io"
+
+	"github.com/volley-batch/volley/internal/sys/plainfile"
+)
+
+// maxSmallFileBytes is the size up to which a file is read without a look at the context, and checked only afterwards.
+const maxSmallFileBytes = 1 << 20
+
+// fileHasher identifies the submitter's local files by their content. It belongs to one goroutine.
+type fileHasher struct {
+	at    location
+	names nameUse
+	sum   hash.Hash
+	buf   []byte
+}
+
+func newFileHasher(at location, names nameUse) *fileHasher {
+	return &fileHasher{at: at, names: names, sum: sha256.New(), buf: make([]byte, 128<<10)}
+}
+
+// identify returns the statIdentity of a file that is unchanged, but cannot be opened.
+func (h *fileHasher) identify(ctx context.Context, f listedFile) (uint64, error) {
+	if ctx.Err() != nil {
+		return 0, context.Cause(ctx)
+	}
+	identified := f
+	if h.names == withoutNames {
+		identified.name = ""
+	}
+	h.beginSum(identified.name)
+	if f.size <= maxSmallFileBytes && plainfile.CopyVersion(h.sum, h.at.path(f), f.version(), h.buf) {
+		return h.endSum(), nil
+	}
+	content, err := h.at.open(ctx, f)
+	if err != nil {
+		return statIdentity(h.at, identified), h.at.check(f)
+	}
+	defer content.Close() // opened for reading
+	h.beginSum(identified.name)
+	if _, err := io.CopyBuffer(h.sum, io.NewSectionReader(content, 0, f.size), h.buf); err != nil {
+		return 0, fileError(f.name, err)
+	}
+	return h.endSum(), nil
+}
+
+func (h *fileHasher) beginSum(name string) {
+	h.sum.Reset()
+	h.sum.Write(appendText(append(h.buf[:0], hashedFile), name))
+}
+
+func (h *fileHasher) endSum() uint64 { return binary.LittleEndian.Uint64(h.sum.Sum(h.buf[:0])) }
