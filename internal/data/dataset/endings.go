@@ -55,6 +55,9 @@ func formatOfEndings(over string, files []listedFile) (volleyv1.MapFormat, error
 			format, example = own, f.name
 		}
 	}
+	if format == formatFiles { // so are all
+		return format, nil
+	}
 	other := ""
 	for _, f := range files {
 		switch own := formatOfEnding(f.name); {

@@ -176,7 +176,11 @@ func listFolder(ctx context.Context, dir string, m *volleyv1.Map, over string, r
 
 // chooseByEndings sets the format by the names of the files, and for a table keeps only its own.
 func chooseByEndings(found listing, dir, over string) (_ listing, err error) {
-	data := withoutMarkers(slices.Clone(found.files), formatParquet, dir, over)
+	isMarker := markerFilter(dir, over)
+	data := found.files
+	if slices.ContainsFunc(data, func(f listedFile) bool { return isMarker(f.name) }) {
+		data = withoutMarkers(slices.Clone(data), formatParquet, dir, over)
+	}
 	isOfResults := func(f listedFile) bool {
 		return strings.Contains(f.name, "_volley") || filepath.Base(f.name) == "_SUCCESS"
 	}
@@ -184,7 +188,6 @@ func chooseByEndings(found listing, dir, over string) (_ listing, err error) {
 		return found, noRecordsError(over, "no records: the table has no parts")
 	}
 	found.format, err = formatOfEndings(over, data)
-	isMarker := markerFilter(dir, over)
 	isOtherFile := func(f listedFile) bool { // cameras write _DSC0001.jpg
 		return endingOf(f.name) != "" && formatOfEnding(f.name) == formatFiles && !isNote(f.name, found.format) && !isMarker(filepath.Dir(f.name))
 	}

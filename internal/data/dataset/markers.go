@@ -24,6 +24,9 @@ func markerFilter(dir, over string) func(name string) bool {
 		}
 	}
 	return func(name string) bool {
+		if !strings.HasPrefix(name, "_") && !strings.Contains(name, "/_") {
+			return false
+		}
 		for element := range strings.SplitSeq(name, "/") {
 			if !strings.HasPrefix(element, "_") || strings.Contains(element, "=") { // _day=1 is a partition
 				continue
