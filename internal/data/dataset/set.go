@@ -326,6 +326,18 @@ func (s *Set) File(record uint64) (File, bool) {
 	return File{Name: f.name, Path: s.at.path(f), Size: f.size}, true
 }
 
+// LocalPaths yields the number and File.Path of each record that has one, and is faster than File.
+func (s *Set) LocalPaths(yield func(uint64, string) bool) {
+	if !s.isFiles() || s.IsRemote() {
+		return
+	}
+	for i, f := range s.index.files.eachFile {
+		if !yield(uint64(i), s.at.path(f)) {
+			return
+		}
+	}
+}
+
 // FilesPerRecord is how many numbers of files each record has: one for each of Map.file_columns, or else one. Those
 // of a record begin at its own number times that.
 func (s *Set) FilesPerRecord() uint64 {

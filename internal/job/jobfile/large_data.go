@@ -173,9 +173,9 @@ func findNamesakes(ctx context.Context, set *dataset.Set, isOutput func(string) 
 	}
 	withoutExtension := func(path string) string { return path[:len(path)-len(filepath.Ext(path))] }
 	stems := map[string]bool{}
-	for i := range set.Records() {
-		record, _ := set.File(i)
-		stems[record.Path], stems[withoutExtension(record.Path)] = true, true
+	for _, record := range set.LocalPaths {
+		stems[record] = true
+		stems[withoutExtension(record)] = true
 	}
 	for path := range others {
 		if stems[withoutExtension(path)] {

@@ -10,6 +10,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/environment"
@@ -40,6 +43,8 @@ const (
 	maxWatchedFiles = 200
 	// maxListed bounds the entries visited below one directory.
 	maxListed = 50_000
+	// parallelListings is how many folders of records are listed at a time.
+	parallelListings = 8
 )
 
 // watchDirectory adds the files of a directory that tasks read in place, except
@@ -162,9 +167,8 @@ func (w *watcher) watchSidecars(ctx context.Context, endings []string) error {
 	}
 	w.sidecars = map[string]bool{}
 	marks := map[uint64][]byte{}
-	for i := range set.Records() {
-		record, _ := set.File(i)
-		for _, file := range nameSidecars(record.Path, endings) {
+	for i, record := range set.LocalPaths {
+		for _, file := range nameSidecars(record, endings) {
 			if !others[file] {
 				continue
 			}
@@ -193,25 +197,49 @@ func nameSidecars(path string, endings []string) []string {
 
 // filesBesideRecords returns what else is in the directories of a map over local files. isOutput may be nil.
 func filesBesideRecords(ctx context.Context, set *dataset.Set, isOutput func(string) bool) (map[string]bool, error) {
-	others, listed := map[string]bool{}, map[string]bool{}
-	for i := range set.Records() {
-		record, _ := set.File(i)
-		if record.Path == "" {
-			break // a table, or objects
+	records := map[string][]string{} // names by folder
+	for _, path := range set.LocalPaths {
+		dir, name := filepath.Split(path)
+		records[dir] = append(records[dir], name)
+	}
+	others := map[string]bool{}
+	var mu sync.Mutex // guards others and isOutput
+	var listings errgroup.Group
+	listings.SetLimit(parallelListings)
+	for dir, names := range records {
+		if ctx.Err() != nil {
+			break
 		}
-		if dir := filepath.Dir(record.Path); !listed[dir] {
-			if ctx.Err() != nil {
-				return nil, ctx.Err()
-			}
-			listed[dir] = true
-			entries, _ := os.ReadDir(dir) // it was read a moment ago
-			for _, e := range entries {
-				if path := filepath.Join(dir, e.Name()); !litter.Is(e.Name()) && (isOutput == nil || !isOutput(path)) {
+		listings.Go(func() error {
+			found := listOtherNames(dir, names)
+			mu.Lock()
+			defer mu.Unlock()
+			for _, name := range found {
+				if path := filepath.Join(dir, name); isOutput == nil || !isOutput(path) {
 					others[path] = true
 				}
 			}
-		}
-		delete(others, record.Path)
+			return nil
+		})
+	}
+	_ = listings.Wait() // they return nil
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
 	}
 	return others, nil
+}
+
+// listOtherNames returns the names in a folder that are neither known nor litter. It sorts known.
+func listOtherNames(dir string, known []string) []string {
+	folder, err := os.Open(dir)
+	if err != nil {
+		return nil // it was read a moment ago
+	}
+	defer folder.Close() // opened for reading
+	names, _ := folder.Readdirnames(-1)
+	slices.Sort(known)
+	return slices.DeleteFunc(names, func(name string) bool {
+		_, isKnown := slices.BinarySearch(known, name)
+		return isKnown || litter.Is(name)
+	})
 }

@@ -350,3 +350,20 @@ func TestWarningsOfTables(t *testing.T) {
 		}
 	}
 }
+
+func TestListOtherNames(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for _, name := range []string{"a.jpg", "a.txt", "b.jpg", "c.jpg", "Thumbs.db"} {
+		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	got := listOtherNames(dir, []string{"c.jpg", "gone.jpg", "a.jpg", "b.jpg"})
+	if diff := cmp.Diff([]string{"a.txt"}, got); diff != "" {
+		t.Error(diff)
+	}
+	if got := listOtherNames(filepath.Join(dir, "gone"), nil); got != nil {
+		t.Errorf("a missing folder has %q", got)
+	}
+}
