@@ -49,7 +49,8 @@ func hashFiles(ctx context.Context, at location, files *fileList, names nameUse)
 			for {
 				end := int(next.Add(int64(inARow)))
 				for i := end - inARow; i < min(end, files.n); i++ {
-					if ids[i], err = hasher.identify(ctx, cursor.at(files, i)); err != nil {
+					ids[i], err = hasher.identify(ctx, cursor.at(files, i))
+					if err != nil {
 						return err
 					}
 				}

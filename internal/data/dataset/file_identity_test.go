@@ -67,7 +67,8 @@ func TestJoinPath(t *testing.T) {
 	t.Parallel()
 	for _, dir := range []string{"", ".", "a", "/", "/a", "/a/", "/a/../b", "/.a"} {
 		for _, name := range []string{"", ".", "..", "x", "x/", "x/y.z", "./x", "x//y", "x/../y", "x/.", ".x"} {
-			if got, want := joinPath(dir, name), filepath.Join(dir, name); got != want {
+			want := filepath.Join(dir, name)
+			if got := joinPath(dir, name); got != want {
 				t.Errorf("%q and %q give %q, want %q", dir, name, got, want)
 			}
 		}

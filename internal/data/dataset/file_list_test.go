@@ -40,7 +40,8 @@ func TestFileCursorMovesInAnyOrder(t *testing.T) {
 		for to := range lists[0].n {
 			for n := range lists {
 				cursor.at(&lists[0], from)
-				if got, want := cursor.at(&lists[n], to), lists[n].at(to); got != want {
+				want := lists[n].at(to)
+				if got := cursor.at(&lists[n], to); got != want {
 					t.Fatalf("from %d to %d of list %d: got %v, want %v", from, to, n, got, want)
 				}
 			}
