@@ -3,10 +3,12 @@
 package porttest
 
 import (
+	"errors"
 	"math/rand/v2"
 	"net"
 	"strconv"
 	"sync"
+	"syscall"
 	"testing"
 )
 
@@ -67,11 +69,26 @@ func allocatePort() (int, error) {
 		port := pool.free[0]
 		pool.free = pool.free[1:]
 		// Skip a port for good if another program listens on it.
-		l, err := net.Listen("tcp", addr(port))
-		if err == nil {
-			return port, l.Close()
+		if tryBind(port) == nil {
+			return port, nil
 		}
 	}
+}
+
+// tryBind does not listen, since a listener may outlive its Close: a child that another test is starting has a copy
+// until its exec. A socket that is only bound keeps nobody from listening.
+func tryBind(port int) error {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		return err
+	}
+	err = syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1)
+	if err == nil {
+		err = syscall.Bind(fd, &syscall.SockaddrInet4{Port: port, Addr: [4]byte{127, 0, 0, 1}})
+	}
+	return errors.Join(err, syscall.Close(fd))
 }
 
 // claimBlock takes one more block. Called under pool.mu.

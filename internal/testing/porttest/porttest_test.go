@@ -3,11 +3,13 @@
 package porttest
 
 import (
+	"context"
 	"net"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -107,5 +109,25 @@ func TestComesBackLate(t *testing.T) {
 	}
 	if got := Listen(t); got.Close() != nil {
 		t.Error("it is no listener")
+	}
+}
+
+// TestListensWhileOthersFork: a child has copies of all sockets between its fork and its exec.
+func TestListensWhileOthersFork(t *testing.T) {
+	ctx, stop := context.WithCancel(t.Context())
+	var forks sync.WaitGroup
+	defer forks.Wait()
+	defer stop()
+	for range 4 {
+		forks.Go(func() {
+			for ctx.Err() == nil {
+				_ = exec.CommandContext(ctx, "true").Run() // only its start matters
+			}
+		})
+	}
+	for range 10 * blockSize {
+		if err := Listen(t).Close(); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
