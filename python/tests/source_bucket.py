@@ -30,6 +30,7 @@ class SourceBucket(http.server.ThreadingHTTPServer):
     def __init__(self, monkeypatch):
         super().__init__(("127.0.0.1", 0), _Handler)
         self.objects = {}
+        self.refused = set()
         self.bytes_read = collections.Counter()
         self.before_listing = lambda key: None
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -61,6 +62,8 @@ class _Handler(http.server.BaseHTTPRequestHandler):
             return self.list_keys(query)
         if key not in self.server.objects:
             return self.answer(404, b"<Error><Code>NoSuchKey</Code></Error>")
+        if key in self.server.refused:
+            return self.answer(403, b"<Error><Code>AccessDenied</Code></Error>")
         content, etag = self.server.objects[key]
         first, _, last = self.headers.get("Range", "bytes=0-").removeprefix("bytes=").partition("-")
         part = content[int(first) : int(last or len(content)) + 1]

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Sources in S3 that are planned by unit, damaged files, and trials with head=."""
+"""Sources that are planned by unit, damaged files, and trials with head=."""
 
+import io
 import json
 import os
 import random
@@ -8,6 +9,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import tarfile
 import threading
 from pathlib import Path
 
@@ -49,26 +51,38 @@ BALLAST = to_tar({"ballast.jpg": b"1", "ballast.raw": bytes(65 << 20)})
 MANY = 21_000
 
 
+def to_parquet(columns):
+    content = io.BytesIO()
+    pd.DataFrame(columns).to_parquet(content, compression=None, row_group_size=2, write_statistics=False)
+    return content.getvalue()
+
+
 class Project:
     def __init__(self, bucket, mailbox):
         self.bucket = bucket
         self.mailbox = mailbox
         self.shards = {}
+        self.ending = "tar"
         Path("label.py").write_text(SCRIPT)
 
-    def put_shard(self, name, photos):
+    def put_shard(self, name, photos, **columns):
         self.shards[name] = photos
-        self.bucket.put(name, to_tar({f"{key}.jpg": photo for key, photo in photos.items()}))
+        if self.ending == "tar":
+            self.bucket.put(name, to_tar({f"{key}.jpg": photo for key, photo in photos.items()}))
+        else:
+            self.bucket.put(name, to_parquet({"__key__": list(photos), "jpg": list(photos.values()), **columns}))
 
     def add_shards(self, count, ballast=True):
-        if ballast:
+        if ballast and self.ending == "parquet":
+            self.put_shard("~.parquet", {"ballast": b"1"}, raw=[bytes(65 << 20)])
+        elif ballast:
             self.shards["~.tar"] = {"ballast": b"1"}
             self.bucket.put("~.tar", BALLAST)
         for _ in range(count):
             number = len(self.bucket.objects) + 100
-            self.put_shard(f"{number}.tar", {f"{number}-{n}": b"x" * (number + n) for n in range(5)})
+            self.put_shard(f"{number}.{self.ending}", {f"{number}-{n}": b"x" * (number + n) for n in range(5)})
 
-    def start(self, source="s3://photos/*.tar", factor=1, **options):
+    def start(self, source="s3://photos/", factor=1, **options):
         (self.mailbox / "calls").write_text("")
         self.bucket.bytes_read.clear()
         command = [sys.executable, "label.py", str(factor), source, json.dumps(options)]
@@ -126,6 +140,58 @@ def test_each_shard_is_read_once(project):
     project.check_table(factor=2)
 
 
+def test_tasks_read_their_columns_of_parquet_once(project):
+    project.ending = "parquet"
+    project.add_shards(12)
+    project.put_shard("104.parquet", project.shards["104.parquet"], raw=b"")
+    unused = random.Random(1).randbytes(1 << 20)
+    project.put_shard("105.parquet", {f"large{n}": bytes([n]) * (1 << 20) for n in range(4)}, raw=[unused + bytes([n]) for n in range(4)])
+    columns = ["__key__", "jpg"]
+    assert len(project.run(columns=columns)) == 60
+    project.check_table()
+    assert 4 << 20 < project.bucket.bytes_read["105.parquet"] < 4.5 * (1 << 20)
+
+    project.lose_state()
+    project.add_shards(1, ballast=False)
+    assert len(project.run(columns=columns)) == 5
+    assert project.bucket.bytes_read["113.parquet"] and not project.bucket.bytes_read["105.parquet"]
+    project.check_table()
+
+    project.put_shard("107.parquet", project.shards["107.parquet"] | {"wrong": b"bad"})
+    assert len(set(project.run(factor=2, columns=columns, errors="skip"))) == 66
+    assert "__key__='wrong'" in project.errors
+    project.check_table(factor=2)
+
+
+def test_all_batches_of_parquet_have_all_columns_and_partitions(project):
+    project.ending = "parquet"
+    for day in range(8):
+        more = {"note": ["late"]} if day == 6 else {"raw": [bytes(65 << 20)]} if day == 4 else {}
+        project.put_shard(f"day={day}/part.parquet", {f"photo{day}": b"x" * day}, **more)
+    project.run(keep=["__key__", "day", "note"])
+    project.check_table()
+    table = pd.read_parquet("output").sort_values("day")
+    assert set(table["members"]) == {"__key__ jpg raw note day"}
+    assert list(table["day"]) == list(range(8)) and list(table["note"].dropna()) == ["late"]
+
+
+def test_local_shards_are_left_to_the_tasks(project):
+    project.add_shards(8, ballast=False)
+    os.mkdir("shards")
+    for name, (content, _) in project.bucket.objects.items():
+        Path("shards", name).write_bytes(content)
+    member = tarfile.TarInfo("ballast.raw")
+    member.size = 1100 << 20
+    Path("shards/~.tar").write_bytes(to_tar({"ballast.jpg": b"1"})[:1024] + member.tobuf())
+    os.truncate("shards/~.tar", member.size + 2560)
+    project.shards["~.tar"] = {"ballast": b"1"}
+    for calls, unread in (41, 8), (0, 0):
+        assert len(project.run("shards", columns=["__key__", "jpg"])) == calls
+        shown = subprocess.check_output([os.environ["VOLLEY_BINARY"], "show", "batches-output", "--output=json"])
+        assert json.loads(shown)["spec"]["space"]["map"]["data"]["units"]["unread"] == unread
+        project.check_table()
+
+
 def test_function_reads_a_member_that_the_first_shard_lacks(project):
     project.add_shards(6)
     Path("label.py").write_text(SCRIPT.replace('" ".join(batch)', 'str(len(batch["raw"]))'))
@@ -172,8 +238,8 @@ def test_exact_and_unit_plans_share_rows(project):
 def test_damaged_shards_fail_alone(project):
     project.add_shards(10)
     whole = dict(project.bucket.objects)
-    for name in "103.tar", "107.tar":
-        project.bucket.put(name, whole[name][0][:1700])
+    project.bucket.put("103.tar", whole["103.tar"][0][:1700])
+    project.bucket.refused.add("107.tar")
     project.run(status=1)
     assert all(text in project.errors for text in ("VolleyError", "103.tar", "107.tar")), project.errors
     assert len(pd.read_parquet("output")) == 41
@@ -181,6 +247,7 @@ def test_damaged_shards_fail_alone(project):
     assert "103.tar" in project.errors and "107.tar" in project.errors
 
     project.bucket.objects.update(whole)
+    project.bucket.refused.clear()
     project.bucket.put("104.tar", whole["104.tar"][0][:1700])
     del project.shards["106.tar"], project.bucket.objects["106.tar"]
     assert len(project.run(errors="skip", edition=2027)) == 10
@@ -189,17 +256,19 @@ def test_damaged_shards_fail_alone(project):
 
 
 @pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 12))])
-def test_history_of_shards(project, seed):
-    """Without `__url__` a sample may move to any shard."""
+@pytest.mark.parametrize("ending", ["tar", "parquet"])
+def test_history_of_shards(project, seed, ending):
+    """Without `__url__` a record may move to any shard."""
+    project.ending = ending
     chance = random.Random(seed)
-    options = {"errors": "skip", "batch": 2} | ({"columns": ["__key__", "jpg"]} if seed % 2 else {})
+    options = {"errors": "skip", "batch": 2} | ({"columns": ["__key__", "jpg"]} if seed % 2 or ending == "parquet" else {})
     project.add_shards(8)
     done = set()
     made = 0
     for step in range(5):
         edits = ["change", "repack", "delete", "add", "spoil", "lose", "kill"]
         for edit in chance.sample(edits, 3) if step else ["kill"]:
-            name, other = chance.sample(sorted(set(project.shards) - {"~.tar"}), 2)
+            name, other = chance.sample(sorted(set(project.shards) - {f"~.{ending}"}), 2)
             photos = project.shards[name]
             made += 1
             if edit in ("change", "spoil"):
@@ -208,16 +277,16 @@ def test_history_of_shards(project, seed):
                 samples = list((photos | project.shards.pop(other)).items())
                 del project.bucket.objects[other]
                 project.put_shard(name, dict(samples[::2]))
-                project.put_shard(f"repacked{made}.tar", dict(samples[1::2]))
+                project.put_shard(f"repacked{made}.{ending}", dict(samples[1::2]))
             elif edit == "delete":
                 del project.shards[name], project.bucket.objects[name]
             elif edit == "add":
                 for n in range(5):
-                    project.put_shard(f"added{made}-{n}.tar", {f"added{made}-{n}": b"z"})
+                    project.put_shard(f"added{made}-{n}.{ending}", {f"added{made}-{n}": b"z"})
             elif edit == "lose":
                 project.lose_state()
             else:
-                project.put_shard(f"fatal{made}.tar", {f"fatal{made}": b"z"})
+                project.put_shard(f"fatal{made}.{ending}", {f"fatal{made}": b"z"})
                 (project.mailbox / f"kill-fatal{made}").touch()
                 project.run(status=None, **options)
                 assert not list(Path().glob("output/*.parquet")) or pd.read_parquet("output")["__key__"].is_unique
@@ -269,6 +338,46 @@ def test_work_begins_during_the_listing_and_survives_a_kill(project):
     again = {f"s3://photos/{name}" for name in names[1:]} & kept
     assert not again & set(project.run("s3://photos/", columns=["file"]))
     assert sorted(pd.read_parquet("output")["file"]) == [f"s3://photos/{name}" for name in names]
+
+
+@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 8))])
+def test_history_of_listings(project, seed):
+    """After a trial, each run is killed at some page of its listing, and the next one goes on."""
+    chance = random.Random(seed)
+    bucket = project.bucket
+    for n in range(2 * MANY):
+        bucket.put(f"{n // 100:03}/{n:05}.jpg", b"")
+    Path("label.py").write_text(SCRIPT.replace('photos = batch["jpg" if "jpg" in batch else "bytes"]', 'photos = batch["file"]'))
+    tried = project.run(columns=["file"], head=5)
+    kept = set(tried)
+    for step in range(2):
+        is_held = threading.Event()
+        may_end = threading.Event()
+        last = f"{chance.randrange(100 if step else 380, 410):03}"
+
+        def hold_page(key, last=last, is_held=is_held, may_end=may_end):
+            if key[:3] <= last <= f"{int(key[:3]) + 10:03}":
+                is_held.set()
+                may_end.wait(150)
+
+        bucket.before_listing = hold_page
+        script = project.start(columns=["file"])
+        assert is_held.wait(150)
+        if step == 0:
+            wait_until(project.list_calls)
+        script.send_signal(chance.choice([signal.SIGKILL, signal.SIGINT]))
+        script.communicate()
+        may_end.set()
+        wait_until(lambda: not is_anybody_in(Path.cwd()))
+        rows = pd.read_parquet("output")["file"]
+        assert rows.is_unique and kept <= set(rows) and not kept & set(project.list_calls())
+        kept = set(rows)
+        del bucket.objects[chance.choice(sorted(bucket.objects))]
+        bucket.put(f"{chance.randrange(400):03}/new{step}.jpg", b"")
+
+    bucket.before_listing = lambda key: None
+    assert not kept & set(project.run(columns=["file"]))
+    assert sorted(pd.read_parquet("output")["file"]) == sorted(f"s3://photos/{name}" for name in bucket.objects)
 
 
 @pytest.mark.long

@@ -112,10 +112,10 @@ func openPlannedUnits(ctx context.Context, s *Slot, t *Task) (_ *taskUnits, err 
 func openGainedUnit(ctx context.Context, s *Slot, t *Task) (_ *taskUnits, err error) {
 	set := s.prep.data.Set
 	units := new(taskUnits)
-	var shard *dataset.DownloadedShard
+	var shard *dataset.TaskShard
 	u, err := askForUnit(ctx, s, t, nil, nil)
 	if unread := set.UnreadShard(t.Index); err == nil && u == nil && unread != nil {
-		if shard, err = dataset.DownloadShard(ctx, t.Spec.GetSpace().GetMap(), set, unread, s.p.cfg.DataDir); err != nil {
+		if shard, err = dataset.ReadShard(ctx, t.Spec.GetSpace().GetMap(), set, unread, s.p.cfg.DataDir); err != nil {
 			return nil, err
 		}
 		units.remarks = shard.Warnings
@@ -151,11 +151,19 @@ func findLateMembers(m *volleyv1.Map, u *volleyv1.Unit) (found []*volleyv1.Findi
 
 // reportShard returns the unit with the numbers of its records.
 func reportShard(ctx context.Context, s *Slot, t *Task, read *dataset.BuiltUnit) (*volleyv1.Unit, error) {
-	pieces := read.Blobs
-	for ; len(pieces) > piecesPerCall; pieces = pieces[piecesPerCall:] {
-		if _, err := askForUnit(ctx, s, t, nil, slices.Clip(pieces[:piecesPerCall])); err != nil {
+	var pieces [][]byte
+	for _, digest := range dataset.BlobsOfUnit(read.Unit) {
+		if len(pieces) == piecesPerCall {
+			if _, err := askForUnit(ctx, s, t, nil, pieces); err != nil {
+				return nil, err
+			}
+			pieces = nil
+		}
+		content, err := read.ReadBlob(digest)
+		if err != nil {
 			return nil, err
 		}
+		pieces = append(pieces, content)
 	}
 	return askForUnit(ctx, s, t, read.Unit, pieces)
 }

@@ -330,12 +330,7 @@ func ObjectError(err error) error {
 	if own, ok := errors.AsType[*OwnError](err); ok {
 		return own
 	}
-	for _, cause := range [...]error{remote.ErrVanished, remote.ErrChanged, remote.ErrArchived, remote.ErrSize, remote.ErrRefused, remote.ErrServerFault, remote.ErrChecksum, remote.ErrNotSent} {
-		if errors.Is(err, cause) {
-			return cause
-		}
-	}
-	return nil
+	return remote.FindObjectError(err)
 }
 
 // Dir returns the directory that has all its files.

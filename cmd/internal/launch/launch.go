@@ -133,6 +133,7 @@ func (l *Launch) Load(ctx context.Context) (err error) {
 		from.SkipsDamagedFiles = true
 		if l.follows() && !l.isDryRun() {
 			from.KnowsUnits = sync.OnceValue(func() bool { return knowsUnits(ctx, l.launcher.Opener, from.StateDir) })
+			from.KeepsTasksHere = func() bool { return keepsTasksHere(ctx, l.launcher.Opener, from.StateDir) }
 		}
 	}
 	from.Pool = l.target.GetName()

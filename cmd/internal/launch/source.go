@@ -87,6 +87,18 @@ func knowsUnits(ctx context.Context, o *folder.Opener, stateDir string) bool {
 	return knows
 }
 
+// keepsTasksHere is jobfile.Options.KeepsTasksHere.
+func keepsTasksHere(ctx context.Context, o *folder.Opener, stateDir string) bool {
+	keeps := stateDir != ""
+	if keeps && embedded.MayHaveOwner(stateDir) {
+		_ = o.AskExisting(ctx, nil, func(s *folder.Session) error { // the submit reports a lasting error
+			keeps = s.KeepsTasksHere()
+			return nil
+		})
+	}
+	return keeps
+}
+
 // findMachineSize is jobfile.Options.FindMachineSize. own is what this process may use, which in a task is only the
 // task's part. So a worker that runs already has the last word.
 func findMachineSize(ctx context.Context, o *folder.Opener, stateDir string, own, wanted *volleyv1.Resources) *volleyv1.Resources {

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/companion"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/tablefolder"
+	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -43,11 +43,11 @@ func planUnits(ctx context.Context, t tableOpener, spec *volleyv1.JobSpec, notes
 	if err != nil {
 		return nil, &sourceError{err}
 	}
-	j.AddWarnings(warnings...)
+	j.AddWarnings(append(warnings, jobfile.WarnOfAmbiguity(j.Data.Ambiguity, true))...)
 	data := spec.GetSpace().GetMap().GetData()
 	j.Size = data.GetTasks() + data.GetUnits().GetUnread()
 	if j.Data.HasSkippedFiles {
-		spec.Results.Adds = true // the rows of their samples stay
+		spec.Results.Adds = true // the rows of their records stay
 	}
 	j.listBlobs()
 	return dataset.SpecWithUnits(spec, units), nil
@@ -114,14 +114,28 @@ func AddRanges(ctx context.Context, c *client.Client, j *Job) error {
 				return &client.Error{Kind: client.Invalid, Msg: err.Error()}
 			}
 			req.Units = append(req.Units, u.Unit)
-			for _, content := range u.Blobs {
-				digest := sha256.Sum256(content)
-				blobs = append(blobs, client.Blob{Digest: digest[:], Content: io.NewSectionReader(bytes.NewReader(content), 0, int64(len(content)))})
+			more, err := takeBlobs(u)
+			if err != nil {
+				return err
 			}
+			blobs = append(blobs, more...)
 		}
 		if err := c.AddUnits(ctx, req, blobs); err != nil || req.GetIsLast() {
 			return err
 		}
 		added += uint64(len(req.GetUnits()))
 	}
+}
+
+// takeBlobs closes a range, and returns its blobs in memory.
+func takeBlobs(u *dataset.BuiltUnit) (blobs []client.Blob, _ error) {
+	defer u.Close()
+	for _, digest := range dataset.BlobsOfUnit(u.Unit) {
+		content, err := u.ReadBlob(digest)
+		if err != nil {
+			return nil, err
+		}
+		blobs = append(blobs, client.Blob{Digest: digest, Content: io.NewSectionReader(bytes.NewReader(content), 0, int64(len(content)))})
+	}
+	return blobs, nil
 }

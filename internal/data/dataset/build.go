@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"unicode/utf8"
 
 	"github.com/volley-batch/volley/internal/data/table"
@@ -66,11 +65,13 @@ type BuildOptions struct {
 	FirstRecords uint64
 	// SkipsDamaged leaves out files of Parquet or tar that cannot be read, with a warning: see Built.HasSkippedFiles.
 	SkipsDamaged bool
-	// MayPlanUnits is asked whether a large source may be planned by unit: see Built.PlanUnits. nil: it may not.
-	MayPlanUnits func() bool
+	// MayPlanUnits is asked whether a large source may be planned by unit: see Built.PlanUnits. Local shards cannot
+	// be sent to nodes then. nil: it may not.
+	MayPlanUnits func(isLocal bool) bool
 	// CopyBytes is the size of all files of a table up to which they are copied to blobs. Default: 64 MiB.
 	CopyBytes int64
-	// HashBytes and HashFiles bound all files of a map over files that are identified by their content.
+	// HashBytes and HashFiles bound all files of a map over files that are identified by their content. Above
+	// HashBytes, local shards are planned by unit.
 	// Default: 1 GiB and 200,000.
 	HashBytes, HashFiles int64
 	// StreamObjects is from how many loose objects on a source is planned by unit, and RangeObjects how many a unit has
@@ -205,9 +206,10 @@ type builder struct {
 	// stream is nil unless objects are still being listed. planner is nil unless the source is planned by unit.
 	stream  *objectStream
 	planner *unitPlanner
-	// isUnit says that the files are one unit of a source. sampleColumns are then those that its samples have.
-	isUnit        bool
-	sampleColumns []string
+	// isShard says that the file is one unit of a source, which decides its partitions and its schema.
+	isShard bool
+	// storedColumns are those that the files have themselves.
+	storedColumns []string
 	// hasSkippedFiles is as in Built.
 	hasSkippedFiles bool
 
@@ -377,19 +379,15 @@ func (b *builder) build(options table.Options, isTable bool) (err error) {
 
 // addSchema sets DataSet.schema, and makes the choice of columns and their types part of each identity.
 func (b *builder) addSchema() (err error) {
+	if b.isShard { // see BuiltUnit.setSchema
+		return nil
+	}
 	if b.schema.Records != "" {
 		if b.data.Schema, err = b.schema.encode(b.m.GetOver()); err != nil {
 			return err
 		}
 	}
-	shared, names := uint64(0), slices.Clone(b.m.GetColumns())
-	if b.m.GetTyped() {
-		shared = b.schema.identity()
-		slices.Sort(names) // other programs may read a file of records by position
-	}
-	if len(names) > 0 {
-		shared ^= identityOf(appendText([]byte{hashedColumns}, strings.Join(names, "\x00")))
-	}
+	shared := b.schema.identityIn(b.m)
 	if shared == 0 {
 		return nil
 	}

@@ -129,24 +129,28 @@ func (b *Built) changeIdentities(ctx context.Context, change func(record, id uin
 // NeedsUnitPlan reports whether the data set is only an example until PlanUnits. b may be nil.
 func (b *Built) NeedsUnitPlan() bool { return b != nil && b.planner != nil }
 
-// PlanUnits gives a spec its data set, and returns the units that have records so far. It blocks while it lists objects
-// and reads shards. It may be called again with what the table knows then, but not after NextRange.
+// PlanUnits gives a spec its data set, sets HasSkippedFiles and Ambiguity, and returns the units that have records so far.
+// It blocks while it lists objects and reads shards. It may be called again with what the table knows then, but not
+// after NextRange.
 func (b *Built) PlanUnits(ctx context.Context, spec *volleyv1.JobSpec, o UnitOptions) (units []*volleyv1.Unit, warnings []*volleyv1.Finding, _ error) {
-	data, units, err := b.planner.plan(ctx, spec, o)
+	plan, err := b.planner.plan(ctx, spec.GetResults().GetAdds(), o)
 	if err != nil {
 		return nil, nil, err
 	}
-	b.data = data
-	b.HasSkippedFiles = b.planner.mayLoseRows
-	spec.GetSpace().GetMap().Data = data
-	return units, b.planner.takeWarnings(), nil
+	b.data = plan.data
+	b.HasSkippedFiles = plan.mayLoseRows
+	b.Ambiguity = plan.ambiguity
+	spec.GetSpace().GetMap().Data = plan.data
+	return plan.list.GetUnits(), plan.warnings, nil
 }
 
 // NextRange blocks until the listing of a plan with UnitPlan.is_open has a further unit. After the last it returns io.EOF.
+// The caller closes the unit.
 func (b *Built) NextRange(ctx context.Context) (*BuiltUnit, error) {
-	u, err := b.planner.nextRange(ctx)
+	ranges := b.planner.ranges
+	u, err := ranges.nextRange(ctx)
 	if err == nil {
-		u.RecordsPerTask = NewShardCutter(b.planner.m, b.planner.objects, nil).rows
+		u.RecordsPerTask = NewShardCutter(ranges.source.m, ranges.objects, nil).rows
 	}
 	return u, err
 }
@@ -156,8 +160,8 @@ func (b *Built) Close() error {
 	if b == nil {
 		return nil
 	}
-	if b.planner != nil {
-		b.planner.stream.close()
+	if b.planner != nil && b.planner.ranges != nil {
+		b.planner.ranges.stream.close()
 	}
 	return b.blobs.f.Close()
 }

@@ -6,13 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"strconv"
 	"strings"
 	"sync/atomic"
 
+	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/table"
 	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // maxExplainedFiles is for how many damaged files a message has the reason. It names the others too.
@@ -48,6 +51,20 @@ func (e *DamageError) toWarning() *volleyv1.Finding {
 		return nil
 	}
 	return finding.DamagedFile.New("", e.Error(), "count", strconv.Itoa(len(e.Files)))
+}
+
+// findDamage returns what is wrong with a shard whose reading has failed, or nil if others would fail too.
+func findDamage(shard *volleyv1.Unit, err error) *table.Error {
+	if damage, ok := errors.AsType[*DamageError](err); ok {
+		return damage.Files[0]
+	}
+	if cause := remote.FindObjectError(err); cause != nil {
+		return &table.Error{Name: shard.GetName(), Msg: cause.Error()}
+	}
+	if e, ok := errors.AsType[*sharding.Error](err); ok && e.Value == shard.GetName() && errors.Is(e.Err, fs.ErrPermission) {
+		return &table.Error{Name: shard.GetName(), Msg: fs.ErrPermission.Error()}
+	}
+	return nil
 }
 
 // watchedReader notes whether reading has failed, which says nothing about the content.

@@ -25,25 +25,34 @@
 //
 // # Planning by unit
 //
-// An exact plan handles every record before any task starts. A large source of map_batches in S3 is planned by unit
-// instead (fitsUnits in unit_planner.go). A unit is a tar file, or a range of keys (rangeCutter in range_cutter.go). It has
-// its own index, identities and keys, which are those of an exact plan, so both kinds of job reuse each other's rows.
-// Build then makes only an example. [Built.PlanUnits] follows when the table has been read, whose runs list their units.
+// An exact plan handles every record before any task starts. A large source of map_batches is planned by unit instead
+// (fitsUnits in unit_planner.go). A unit is a shard, which is a file of tar or Parquet, or a range of keys (rangeCutter in
+// range_cutter.go). It has its own index, identities and keys, which are those of an exact plan, so both kinds of job
+// reuse each other's rows. Build then makes only an example. [Built.PlanUnits] follows when the table has been read,
+// whose runs list their units.
 //
 // A job has the units that its submit knows, and gains others while it runs. Each gets the next record numbers.
 //
-//   - A shard that the table has with the same ETag is known, and nothing of it is read. Its pieces of identities are in
-//     the table, and match by their digests.
-//   - The submit reads a shard if the table may have rows for its samples (newShardChoice in shard_choice.go). It also
-//     reads a few to learn the columns, and all new ones if they are too few to give each slot two.
-//   - Any other shard is unread, and is one task. That downloads it, identifies its samples, reports them to the
-//     coordinator, and serves its program from the copy ([DownloadShard]).
-//   - Loose objects are identified by the listing, in every run. If the table is empty, the job begins with the first
-//     range, and the submit adds the others. Otherwise the listing is completed first.
+//   - A shard that the table has in the same version is known, and nothing of it is read. Its pieces of identities are
+//     in the table, and match by their digests. The version is the ETag, or the times of a local file.
+//   - The submit reads a shard if the table may have rows for its records (newShardChoice in shard_choice.go). It also
+//     reads a few to learn the columns, and all new ones if they are too few to keep the slots busy.
+//   - Any other shard is unread, and is one task. That downloads it, or of Parquet the columns that it needs, identifies
+//     its records, reports them to the coordinator, and serves its program from the copy ([ReadShard]).
+//   - Loose objects are identified by the listing, in every run. The job begins when no further object can have a row
+//     in the table, and the submit adds the other ranges. That is at once for an empty table, after a trial, and for
+//     another prefix that is added. Otherwise it is at the end of the listing.
 //
 // So no unit that a job gains replaces a row, and a job knows all that it drops before it starts. Plans, refusals and the
 // publisher work as for an exact plan. The coordinator takes rows only from the table's runs, since it lacks the
 // identities of known units (planUnits in coordinator/internal/planner/unit_planner.go).
+//
+// All files of Parquet together decide the types in which a program sees a row, and those are part of its identity. So the
+// submit reads the footer of each new file, and one for each set of types among the known ones (describeShards in
+// shard_schema.go). If the types have changed, it converts the known identities without reading their shards.
+//
+// Local shards are planned by unit only if no node can need a copy, since a bundle is cut by the records of each task.
+// The scan cache still serves exact plans, and the shards that a submit reads before it is interrupted.
 //
 // On paper, 10⁹ samples in 10⁵ shards on 1,000 workers cost this. The submit lists 100 pages, and the list of units has
 // 10 MB, which each worker fetches once. Each shard costs two calls and one journal entry of about 500 bytes, so the state

@@ -36,7 +36,7 @@ func (s *hashScanner) scanFiles() error {
 	if isRemote {
 		width, s.cache = maxParallelScans, scanCache(s.o.CacheDir)
 	}
-	if isRemote && !s.isUnit {
+	if isRemote && !s.isShard {
 		defer s.cache.trim(maxScanCacheBytes)
 	}
 	ctx, cancel := context.WithCancel(s.ctx)

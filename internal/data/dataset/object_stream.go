@@ -55,7 +55,7 @@ func listSource(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions
 	switch {
 	case err != nil, !s.isPaused():
 	case s.wantsFirst && isDecided: // tables of text may be the first few among other files
-	case !s.wantsFirst && found.format == formatFiles && o.MayPlanUnits():
+	case !s.wantsFirst && found.format == formatFiles && o.MayPlanUnits(false):
 		return found, s, nil
 	default:
 		s.enough = 0

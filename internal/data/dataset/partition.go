@@ -88,6 +88,13 @@ func (l partitionList) indexOf(key string) int {
 	return slices.IndexFunc(l, func(p partition) bool { return p.key == key })
 }
 
+func (l partitionList) listKeys() (keys []string) {
+	for _, p := range l {
+		keys = append(keys, p.key)
+	}
+	return keys
+}
+
 // fieldsOf returns the fields that the records of a file get. In a format without types they are text.
 func (l partitionList) fieldsOf(name string, format table.Format) []table.Field {
 	if len(l) == 0 {

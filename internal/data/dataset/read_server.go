@@ -89,7 +89,14 @@ func (s *ReadServer) prepareAnswer(line []byte) error {
 }
 
 func (s *ReadServer) readBytes(file int, offset, size int64) error {
-	ctx, set := s.cursor.ctx, s.cursor.set
+	ctx, set := s.cursor.ctx, s.set
+	if set.units != nil && file >= len(set.index.tables) {
+		if err := s.cursor.moveToUnit(set, set.units.findFirstRecord(set, file)); err != nil {
+			return err
+		}
+		set = s.cursor.set
+		file -= set.firstFile
+	}
 	if file < 0 || file >= len(set.index.tables) || size < 0 || size > maxReadBytes {
 		return fmt.Errorf("%d bytes of file %d: the table has %d files, and a read at most %d bytes", size, file, len(set.index.tables), maxReadBytes)
 	}
@@ -102,7 +109,7 @@ func (s *ReadServer) readBytes(file int, offset, size int64) error {
 		return nil
 	}
 	s.answer.Grow(int(size) + bytes.MinRead)
-	if set.at.bucketURL != "" && set.index.tables[file].copy == 0 { // the program knows better what to read ahead
+	if set.IsInS3() && set.at.download == nil && set.index.tables[file].copy == 0 { // the program knows better what to read ahead
 		return remote.CopyRange(ctx, set.at.object(f), offset, offset+size, &s.answer)
 	}
 	src, closeFile, err := set.openTable(ctx, file)

@@ -147,7 +147,7 @@ func (r *Reader) appendFileOfPiece(dst []byte, file int) ([]byte, error) {
 	}
 	partitions := bytes.TrimPrefix(appendMembers(nil, s.index.partitions.fieldsOf(f.name, table.Parquet)), []byte(","))
 	dst = fmt.Appendf(dst, `{"file":%d,"name":%s,"size":%d,"partitions":{%s}`,
-		file, sharding.StringValue(s.at.label(f)).AppendJSON(nil), f.size, partitions)
+		s.firstFile+file, sharding.StringValue(s.at.label(f)).AppendJSON(nil), f.size, partitions)
 	if s.widerColumns != nil {
 		dst = fmt.Appendf(dst, `,"columns":%s`, s.widerColumns)
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/table"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // MaxSchemaBytes bounds DataSet.schema.
@@ -37,7 +38,7 @@ type schema struct {
 	Examples []schemaExample `json:"examples,omitempty"`
 	// Media are the columns of Parquet with encoded images or the like.
 	Media []string `json:"media,omitempty"`
-	// RemoteFiles is the number of files if they are read from S3, and so with a latency.
+	// RemoteFiles is the number of files if they are read from S3, and so with a latency. Unread shards do not count.
 	RemoteFiles int `json:"remoteFiles,omitempty"`
 	// NamePrefix goes before the column `file`, to name a file as Map.over does.
 	NamePrefix string `json:"namePrefix,omitempty"`
@@ -45,6 +46,9 @@ type schema struct {
 	IndexColumn string `json:"indexColumn,omitempty"`
 	// IsAmbiguous: the submit has warned that the kept columns do not tell the records apart.
 	IsAmbiguous bool `json:"isAmbiguous,omitempty"`
+	// For tasks that read shards: the result of identityIn, and the keys of all partitions, also of those without a column.
+	Identity   uint64   `json:"identity,omitempty"`
+	Partitions []string `json:"partitions,omitempty"`
 
 	storedTypes map[table.HashedColumn]bool
 }
@@ -93,6 +97,19 @@ func (s *schema) identity() uint64 {
 		b = appendText(b, strings.Join(slices.Sorted(slices.Values(list)), "\x00"))
 	}
 	return identityOf(b)
+}
+
+// identityIn returns the part that all identities of a map share: its choice of columns, and with Map.typed their types.
+func (s *schema) identityIn(m *volleyv1.Map) (shared uint64) {
+	names := slices.Clone(m.GetColumns())
+	if m.GetTyped() {
+		shared = s.identity()
+		slices.Sort(names) // other programs may read a file of records by position
+	}
+	if len(names) > 0 {
+		shared ^= identityOf(appendText([]byte{hashedColumns}, strings.Join(names, "\x00")))
+	}
+	return shared
 }
 
 func (s *schema) encode(over string) (string, error) {

@@ -56,8 +56,10 @@ type Set struct {
 	// units is nil unless the data set has DataSet.units. gained are those that its job has got since the submit.
 	units  *unitTable
 	gained []*volleyv1.Unit
-	// Of the Set of one unit: the number of its first record, and as JSON its columns if the data set lacks some.
+	// Of the Set of one unit: the numbers of its first record and of its file, and as JSON its columns if the data set
+	// lacks some.
 	firstRecord  uint64
+	firstFile    int
 	widerColumns []byte
 }
 
@@ -244,7 +246,7 @@ func (s *Set) HoldUnits(ctx context.Context, records []sharding.Run) (release fu
 
 // HoldGainedUnit makes the records of a unit that the job has gained readable until release is called. They are read
 // from shard unless that is nil. release closes it, and so does an error.
-func (s *Set) HoldGainedUnit(ctx context.Context, u *volleyv1.Unit, shard *DownloadedShard) (release func(), err error) {
+func (s *Set) HoldGainedUnit(ctx context.Context, u *volleyv1.Unit, shard *TaskShard) (release func(), err error) {
 	return s.units.hold(ctx, s, u, shard)
 }
 

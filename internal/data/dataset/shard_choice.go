@@ -6,32 +6,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// TableNotes is what the table of a job knows of sources.
-type TableNotes struct {
-	// HasRows is also true if it only has some that are set aside, or of unknown records.
-	HasRows bool
-	// Runs are the newest first.
-	Runs []NotedRun
-	// Pieces are the digests of the identities and keys that it has.
-	Pieces map[string]bool
-}
-
-// NotedRun is a job that has written a table. If it had an exact plan, Units is empty and Map lacks the columns.
-type NotedRun struct {
-	Map   *volleyv1.Map
-	Units []*volleyv1.Unit
-	// IsTrial is that of its ResultTable.
-	IsTrial bool
-}
-
 // shardVersion tells the contents of shards apart.
 type shardVersion struct {
-	url, etag string
-	size      int64
+	name, etag string
+	size       int64
 }
 
 func versionOf(u *volleyv1.Unit) shardVersion {
@@ -39,14 +22,14 @@ func versionOf(u *volleyv1.Unit) shardVersion {
 }
 
 // shardChoice decides for the shards of a map which are known from the table, and which the submit must read, because
-// the table may have rows for some of their samples. Tasks read the others.
+// the table may have rows for some of their records. Tasks read the others.
 type shardChoice struct {
 	known map[shardVersion]*volleyv1.Unit
-	// changed are the URLs of shards that the table has in another version.
+	// changed are the names of shards that the table has in another version.
 	changed map[string]bool
-	// mayBeAnywhere says that the table has rows whose samples could now be in any shard.
+	// mayBeAnywhere says that the table has rows whose records could now be in any shard.
 	mayBeAnywhere bool
-	// lastReadable has by URL the newest version of a changed shard that can stand in for it.
+	// lastReadable has by name the newest version of a changed shard that can stand in for it.
 	lastReadable map[string]*volleyv1.Unit
 	// triedRecords is how many of the source's first records a trial has done.
 	triedRecords uint64
@@ -73,7 +56,8 @@ func newShardChoice(m *volleyv1.Map, adds bool, shards []*volleyv1.Unit, notes T
 	}
 	for _, run := range notes.Runs {
 		hasOtherColumns := len(run.Units) > 0 && !hasSameNames(m.GetColumns(), run.Map.GetColumns())
-		if run.Map.GetFormat() != formatSamples || (hasOtherColumns && !adds) {
+		hasOtherKeys := run.Map.GetFormat() != m.GetFormat() && len(m.GetKeyColumns()) == 0
+		if hasOtherKeys || (hasOtherColumns && !adds) {
 			continue
 		}
 		if run.IsTrial && run.Map.GetOver() == m.GetOver() && !adds { // in another place, its few rows would just be dropped
@@ -84,40 +68,41 @@ func newShardChoice(m *volleyv1.Map, adds bool, shards []*volleyv1.Unit, notes T
 		for _, u := range run.Units {
 			if c.known[versionOf(u)] == nil && u.GetError() == "" {
 				c.changed[u.GetName()] = true
-				c.mayBeAnywhere = c.mayBeAnywhere || maySamplesMove(m, adds)
+				c.mayBeAnywhere = c.mayBeAnywhere || mayRecordsMove(m, adds)
 			}
 		}
 	}
 	return c
 }
 
-// identifiesAlike reports whether a sample has the same identity and key in two maps.
+// identifiesAlike reports whether a record has the same identity and key in two maps.
 func identifiesAlike(a, b *volleyv1.Map) bool {
-	return hasSameNames(a.GetColumns(), b.GetColumns()) && hasSameNames(a.GetKeyColumns(), b.GetKeyColumns())
+	return a.GetFormat() == b.GetFormat() && hasSameNames(a.GetColumns(), b.GetColumns()) && hasSameNames(a.GetKeyColumns(), b.GetKeyColumns())
 }
 
 func hasSameNames(a, b []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
-// maySamplesMove reports whether a sample in another shard is the same record. A job that adds goes by keys.
-func maySamplesMove(m *volleyv1.Map, adds bool) bool {
+// mayRecordsMove reports whether one in another shard is the same record. A job that adds goes by keys.
+func mayRecordsMove(m *volleyv1.Map, adds bool) bool {
 	names := m.GetColumns()
 	if adds {
 		names = m.GetKeyColumns()
 	}
-	return len(names) > 0 && !slices.Contains(names, table.URLColumn)
+	return m.GetFormat() == formatParquet || (len(names) > 0 && !slices.Contains(names, table.URLColumn))
 }
 
 // AreUnrelated reports whether a job over the map now can neither reuse nor replace a row of a run over was, since
 // their URLs begin differently. It answers true only for maps with units, whose identities may take long to read.
 func AreUnrelated(now, was *volleyv1.Map, adds bool) bool {
 	for _, m := range []*volleyv1.Map{now, was} {
-		if m.GetData().GetUnits() == nil || m.GetOverList() != "" || len(m.GetKeyColumns()) > 0 {
+		goesByURLs := remote.IsURL(m.GetOver()) && m.GetOverList() == "" && len(m.GetKeyColumns()) == 0
+		if m.GetData().GetUnits() == nil || !goesByURLs {
 			return false
 		}
 	}
-	if now.GetFormat() == formatSamples && maySamplesMove(now, adds) {
+	if now.GetFormat() != formatFiles && mayRecordsMove(now, adds) {
 		return false
 	}
 	a := cutBeforeWildcard(now.GetOver())

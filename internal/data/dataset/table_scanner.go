@@ -89,26 +89,16 @@ func (s *tableScanner) scanAll() error {
 	default:
 		return noRecordsError(over, "no records: the file is empty")
 	}
-	if hasObjects(s.format) {
-		s.data.Columns, s.data.OpenColumns = s.keys.names, s.keys.open
-	}
-	if err := s.addPartitionColumns(); err != nil {
+	if err := s.endColumns(); err != nil {
 		return err
 	}
-	if err := checkIndexColumn(s.m.GetIndexColumn(), s.data.GetColumns()); err != nil {
+	if err := s.storeKeys(); err != nil {
 		return err
-	}
-	if err := s.endKeys(); err != nil {
-		return err
-	}
-	if err := s.selectColumns(); err != nil {
-		return err
-	}
-	if _, err := sharding.ColumnAliases(s.data.GetColumns()); err != nil {
-		return overError(s.m.GetOver(), "%v", err)
 	}
 	s.data.WrittenNumbers = s.identities.hasWrittenNumbers
-	s.addWarnings(table.WarnOfResultColumns(s.first, s.data.GetColumns()))
+	if !s.isShard {
+		s.addWarnings(table.WarnOfResultColumns(s.first, s.data.GetColumns()))
+	}
 	for _, column := range s.schema.Types.Fields {
 		s.addWarnings(column.spelling.listWarnings(s.m.GetOver(), column.Name))
 	}
@@ -120,6 +110,33 @@ func (s *tableScanner) scanAll() error {
 	return s.rewriteKeys()
 }
 
+// endColumns sets DataSet.columns once all files have been added, and checks those that the map names.
+func (s *tableScanner) endColumns() error {
+	if hasObjects(s.format) {
+		s.data.Columns, s.data.OpenColumns = s.keys.names, s.keys.open
+	}
+	s.storedColumns = slices.Clip(s.data.GetColumns())
+	if err := s.addPartitionColumns(); err != nil {
+		return err
+	}
+	if err := checkIndexColumn(s.m.GetIndexColumn(), s.data.GetColumns()); err != nil {
+		return err
+	}
+	if err := checkKeyColumns(s.m, s.data.GetColumns(), "the data"); err != nil && s.o.Keys && !s.mayLackColumns() {
+		return err
+	}
+	if err := s.selectColumns(); err != nil {
+		return err
+	}
+	if _, err := sharding.ColumnAliases(s.data.GetColumns()); err != nil {
+		return overError(s.m.GetOver(), "%v", err)
+	}
+	return nil
+}
+
+// mayLackColumns reports whether the source may have more than data.Columns.
+func (s *tableScanner) mayLackColumns() bool { return s.data.GetOpenColumns() || s.isShard }
+
 // chooseKeys prepares for the keys of samples, and for those of Map.key_columns.
 func (s *tableScanner) chooseKeys() error {
 	if s.options.Format != table.WebDataset {
@@ -128,11 +145,7 @@ func (s *tableScanner) chooseKeys() error {
 		return nil
 	}
 	s.beginKeys(defaultSampleKey)
-	names := slices.Clone(defaultSampleKey)
-	for _, p := range s.allPartitions {
-		names = append(names, p.key)
-	}
-	return checkKeyColumns(s.m, names, "the name of a sample")
+	return checkKeyColumns(s.m, slices.Concat(defaultSampleKey, s.allPartitions.listKeys()), "the name of a sample")
 }
 
 // newKeyHasher returns one for the records of a file; nil if no columns are the keys.
@@ -143,18 +156,11 @@ func (s *tableScanner) newKeyHasher(f listedFile) *keyHasher {
 	return &keyHasher{columns: s.recordKeys.hasher.columns, partitions: s.allPartitions.fieldsOf(f.name, table.CSV)}
 }
 
-// endKeys sets DataSet.keys, once all columns are known.
-func (s *tableScanner) endKeys() error {
+// storeKeys sets DataSet.keys.
+func (s *tableScanner) storeKeys() error {
 	if s.recordKeys == nil {
 		return nil
 	}
-	if err := checkKeyColumns(s.m, s.data.GetColumns(), "the data"); err != nil && !s.data.GetOpenColumns() {
-		return err
-	}
-	return s.storeKeys()
-}
-
-func (s *tableScanner) storeKeys() error {
 	err := s.recordKeys.pieces.endPiece()
 	s.data.Keys = s.recordKeys.pieces.pieces
 	return err
@@ -165,6 +171,9 @@ func (s *tableScanner) choosePartitions() (err error) {
 	if s.o.Partitions {
 		s.index.partitions, err = findPartitions(s.at, &s.found)
 		return err
+	}
+	if s.isShard {
+		return nil
 	}
 	if s.o.NoPartitions || !s.isFolder && !s.m.GetTyped() {
 		return nil
@@ -226,10 +235,8 @@ func (s *tableScanner) isFirstParquet(copies []copiedFile) (isParquet bool) {
 
 // selectColumns leaves the data set those of Map.columns, and completes its schema.
 func (s *tableScanner) selectColumns() error {
-	s.sampleColumns = s.data.GetColumns()
 	if names := s.m.GetColumns(); len(names) > 0 {
-		mayLackColumns := s.data.GetOpenColumns() || s.isUnit
-		if err := checkSelected(names, s.data.GetColumns()); err != nil && !mayLackColumns {
+		if err := checkSelected(names, s.data.GetColumns()); err != nil && !s.mayLackColumns() {
 			return err
 		}
 		s.data.Columns, s.data.OpenColumns = slices.Clone(names), false

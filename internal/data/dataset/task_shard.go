@@ -4,61 +4,97 @@ package dataset
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
-	"os"
+	"fmt"
+	"slices"
 
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
-	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/data/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// DownloadedShard is a task's copy of an unread shard, with what the task has found in it.
-type DownloadedShard struct {
+// TaskShard is an unread shard, with what its task has found in it.
+type TaskShard struct {
 	*BuiltUnit
-	file *os.File
+	// content is the task's copy; nil: the shard is read in place.
+	content remote.ReaderAtCloser
 }
 
-// DownloadShard copies a result of Set.UnreadShard to a file in dir, and identifies its samples there. So the shard
-// crosses the network once. One that is damaged, changed or gone is no error, but has Unit.error.
-func DownloadShard(ctx context.Context, m *volleyv1.Map, set *Set, unread *volleyv1.Unit, dir string) (*DownloadedShard, error) {
-	file, err := os.CreateTemp(dir, ".shard-")
+// ReadShard identifies the records of a result of Set.UnreadShard. One in S3 is first copied to a file in dir, so it
+// crosses the network once. A shard that is damaged, refused or gone is no error, but has Unit.error.
+func ReadShard(ctx context.Context, m *volleyv1.Map, set *Set, unread *volleyv1.Unit, dir string) (*TaskShard, error) {
+	var planned schema
+	if err := json.Unmarshal([]byte(set.data.GetSchema()), &planned); err != nil {
+		return nil, fmt.Errorf("read the schema of the data set: %w", err)
+	}
+	source := unitSource{m: m, at: set.at}
+	for _, key := range planned.Partitions {
+		source.partitions = append(source.partitions, partition{key, table.Number})
+	}
+	shard := new(TaskShard)
+	var err error
+	if set.IsInS3() {
+		remote.NoteReadable(ctx, set.at.label(set.index.files.at(0)))
+		shard.content, err = downloadShard(ctx, m, set.at.object(fileOfShard(set.at, unread)), dir)
+		source.at.download = shard.content
+	}
+	if err == nil {
+		shard.BuiltUnit, err = source.buildShard(ctx, unread)
+	}
+	if err == nil {
+		err = shard.setSchema(&planned)
+	}
+	if err == nil {
+		return shard, nil
+	}
+	shard.Close()
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	if damage := findDamage(unread, err); damage != nil {
+		failed := &volleyv1.Unit{Name: unread.GetName(), Etag: unread.GetEtag(), Size: unread.GetSize(), Error: damage.Msg}
+		return &TaskShard{BuiltUnit: &BuiltUnit{Unit: failed}}, nil
+	}
+	return nil, err
+}
+
+// downloadShard copies an object, or of Parquet only the columns that a map needs.
+func downloadShard(ctx context.Context, m *volleyv1.Map, object remote.Object, dir string) (remote.ReaderAtCloser, error) {
+	content, err := newPartialCopy(ctx, object, dir)
 	if err != nil {
 		return nil, err
 	}
-	shard := &DownloadedShard{file: file}
-	_ = os.Remove(file.Name()) // so that a kill leaves nothing
-	at := set.at
-	f := fileOfShard(at, unread)
-	if err = remote.Download(ctx, at.object(f), file); err == nil {
-		at.download = file
-		shard.BuiltUnit, err = buildUnit(ctx, m, at, "", []listedFile{f})
+	needed := []table.Extent{{Size: object.Size}}
+	if m.GetFormat() == formatParquet && len(m.GetColumns()) > 0 {
+		err = content.fetchAll(ctx, []table.Extent{{Size: copiedHeadBytes}, {Offset: object.Size - copiedTailBytes, Size: copiedTailBytes}})
+		if err != nil {
+			return nil, errors.Join(err, content.Close())
+		}
+		footer, err := table.ReadParquetFooter(table.Source{Name: object.URL, Data: content, Size: object.Size})
+		if err == nil { // otherwise the reading of the whole names the fault
+			needed = footer.Locate(table.View{Columns: slices.Concat(m.GetColumns(), m.GetKeyColumns())})
+		}
 	}
-	damage, isDamaged := errors.AsType[*DamageError](err)
-	switch {
-	case ctx.Err() != nil:
-		err = context.Cause(ctx)
-	case isDamaged:
-		shard.BuiltUnit = newFailedUnit(describeShard(at, f), damage.Files[0].Msg)
-		return shard, nil
-	case errors.Is(err, objstore.ErrNotFound), errors.Is(err, remote.ErrChanged):
-		shard.BuiltUnit = newFailedUnit(describeShard(at, f), "it has changed or gone since it was listed")
-		return shard, nil
+	if err := content.fetchAll(ctx, needed); err != nil {
+		return nil, errors.Join(err, content.Close())
 	}
-	if err != nil {
-		shard.Close()
-		return nil, err
-	}
-	return shard, nil
+	return content, nil
 }
 
-func newFailedUnit(u *volleyv1.Unit, why string) *BuiltUnit {
-	u.Error = why
-	return &BuiltUnit{Unit: u}
-}
+// Readers of Parquet begin with so much of the two ends of a file: package table, and the Python package.
+const (
+	copiedHeadBytes = 64 << 10
+	copiedTailBytes = 256 << 10
+)
 
 // Close frees the copy. s may be nil.
-func (s *DownloadedShard) Close() {
-	if s != nil {
-		_ = s.file.Close() // a temporary file
+func (s *TaskShard) Close() {
+	if s == nil {
+		return
+	}
+	s.BuiltUnit.Close()
+	if s.content != nil {
+		_ = s.content.Close() // a temporary file
 	}
 }

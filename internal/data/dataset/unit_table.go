@@ -32,8 +32,8 @@ type unitTable struct {
 type heldUnit struct {
 	set     *Set
 	holders int
-	// shard is nil unless the records are read from a download.
-	shard *DownloadedShard
+	// shard is nil unless the task has identified the records itself.
+	shard *TaskShard
 }
 
 // readUnitTable returns nil for a data set without a list of units.
@@ -62,13 +62,38 @@ func readUnitTable(ctx context.Context, data *volleyv1.DataSet, blobs Blobs, lay
 	return t, nil
 }
 
+// searchUnits returns the position of the first of some successive units that ends after a record.
+func searchUnits(units []*volleyv1.Unit, record uint64) int {
+	return sort.Search(len(units), func(i int) bool { return units[i].GetFirstRecord()+units[i].GetRecords() > record })
+}
+
 // findUnit returns the one of some successive units that has a record, or nil.
 func findUnit(units []*volleyv1.Unit, record uint64) *volleyv1.Unit {
-	i := sort.Search(len(units), func(i int) bool { return units[i].GetFirstRecord()+units[i].GetRecords() > record })
+	i := searchUnits(units, record)
 	if i == len(units) || units[i].GetFirstRecord() > record {
 		return nil
 	}
 	return units[i]
+}
+
+// numberFile returns the number by which programs read the shard of a unit with records. The files of DataSet.index
+// come first, and then the planned units, so that a program can read ahead. A gained unit goes by its first record.
+func (t *unitTable) numberFile(whole *Set, u *volleyv1.Unit) int {
+	planned := t.list.GetUnits()
+	if u.GetFirstRecord() >= whole.data.GetRecords() {
+		return len(whole.index.tables) + len(planned) + int(u.GetFirstRecord())
+	}
+	return len(whole.index.tables) + searchUnits(planned, u.GetFirstRecord())
+}
+
+// findFirstRecord is the inverse of numberFile.
+func (t *unitTable) findFirstRecord(whole *Set, file int) uint64 {
+	planned := t.list.GetUnits()
+	position := file - len(whole.index.tables)
+	if position >= len(planned) {
+		return uint64(position - len(planned))
+	}
+	return planned[position].GetFirstRecord()
 }
 
 func hasRecord(unit *Set, record uint64) bool {
@@ -110,14 +135,15 @@ func (t *unitTable) openUnitOf(ctx context.Context, whole *Set, record uint64, l
 }
 
 // openUnit reads the index of a unit. shard may be nil.
-func openUnit(ctx context.Context, whole *Set, u *volleyv1.Unit, shard *DownloadedShard) (_ *Set, err error) {
+func openUnit(ctx context.Context, whole *Set, u *volleyv1.Unit, shard *TaskShard) (_ *Set, err error) {
 	s := *whole
 	s.units = nil
 	s.gained = nil
 	s.firstRecord = u.GetFirstRecord()
+	s.firstFile = whole.units.numberFile(whole, u)
 	encoded := u.GetIndex()
 	if shard != nil {
-		s.at.download = shard.file
+		s.at.download = shard.content
 		encoded = slices.Concat(shard.index.encode()...)
 	} else if len(u.GetIndexDigest()) > 0 {
 		if encoded, err = readBlob(ctx, whole.blobs, u.GetIndexDigest(), "index"); err != nil {
@@ -161,7 +187,7 @@ func uniteColumns(known, more []string) []string {
 }
 
 // hold is Set.HoldGainedUnit.
-func (t *unitTable) hold(ctx context.Context, whole *Set, u *volleyv1.Unit, shard *DownloadedShard) (release func(), _ error) {
+func (t *unitTable) hold(ctx context.Context, whole *Set, u *volleyv1.Unit, shard *TaskShard) (release func(), _ error) {
 	if u.GetRecords() == 0 {
 		return shard.Close, nil
 	}

@@ -3,8 +3,6 @@
 package dataset
 
 import (
-	"archive/tar"
-	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -66,46 +64,6 @@ func TestRangesDoNotDependOnTheListing(t *testing.T) {
 	}
 }
 
-// TestShardsHaveTheIdentitiesOfAnExactPlan is why a table of an earlier release continues.
-func TestShardsHaveTheIdentitiesOfAnExactPlan(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	for name, members := range map[string][]string{"a.tar": {"1.jpg", "one", "2.jpg", "two"}, "b.tar": {"3.jpg", "three", "3.txt", "a caption"}} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(tarOf(t, tar.FormatPAX, members...)), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, columns := range [][]string{nil, {"jpg"}, {"__url__", "txt"}} {
-		m := &volleyv1.Map{Over: "*.tar", Typed: true, Serve: true, Columns: columns}
-		exact, err := Build(t.Context(), dir, m, BuildOptions{Keys: true})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = exact.Close() })
-		found, err := listFiles(t.Context(), dir, m)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var identities, keys []byte
-		for _, f := range found.files {
-			u, err := buildUnit(t.Context(), m, location{dir: dir}, "", []listedFile{f})
-			if err != nil {
-				t.Fatal(err)
-			}
-			identities = append(identities, u.Blobs[0]...)
-			keys = append(keys, u.Blobs[1]...)
-		}
-		for what, c := range map[string]struct {
-			piece *volleyv1.IdentityPiece
-			got   []byte
-		}{"identities": {m.GetData().GetIdentities()[0], identities}, "keys": {m.GetData().GetKeys()[0], keys}} {
-			if want, err := readBlob(t.Context(), exact, c.piece.GetDigest(), what); err != nil || !bytes.Equal(want, c.got) {
-				t.Errorf("columns %q: the %s differ (%v)", columns, what, err)
-			}
-		}
-	}
-}
-
 func TestShardChoice(t *testing.T) {
 	t.Parallel()
 	shard := func(name, etag string) *volleyv1.Unit {
@@ -117,6 +75,8 @@ func TestShardChoice(t *testing.T) {
 	plain := samples(nil, nil)
 	onlyPhotos := samples([]string{"jpg"}, nil)
 	byKey := samples(nil, []string{"__key__"})
+	rows := &volleyv1.Map{Format: formatParquet}
+	rowsByKey := &volleyv1.Map{Format: formatParquet, KeyColumns: []string{"id"}}
 	a := shard("a", "1")
 	oldB := shard("b", "0")
 	gone := shard("gone", "1")
@@ -134,6 +94,11 @@ func TestShardChoice(t *testing.T) {
 		"another source is added":        {onlyPhotos, true, NotedRun{Map: onlyPhotos, Units: []*volleyv1.Unit{gone}}, "ttt"},
 		"it may replace keys":            {byKey, true, NotedRun{Map: byKey, Units: []*volleyv1.Unit{gone}}, "sss"},
 		"an exact plan":                  {plain, false, NotedRun{Map: plain}, "sss"},
+		"rows are appended":              {rows, false, NotedRun{Map: rows, Units: []*volleyv1.Unit{a}}, "ktt"},
+		"rows may have moved":            {rows, false, NotedRun{Map: rows, Units: []*volleyv1.Unit{a, gone}}, "kss"},
+		"equal rows may be added again":  {rows, true, NotedRun{Map: rows, Units: []*volleyv1.Unit{gone}}, "sss"},
+		"another format":                 {rows, true, NotedRun{Map: plain, Units: []*volleyv1.Unit{a}}, "ttt"},
+		"it may have the same keys":      {rowsByKey, true, NotedRun{Map: &volleyv1.Map{Format: volleyv1.MapFormat_MAP_FORMAT_CSV}}, "sss"},
 		"a trial":                        {plain, false, NotedRun{Map: plain, IsTrial: true}, "ttt"},
 		"other columns":                  {onlyPhotos, false, NotedRun{Map: plain, Units: []*volleyv1.Unit{a}}, "ttt"},
 		"other columns replace the rows": {onlyPhotos, true, NotedRun{Map: plain, Units: []*volleyv1.Unit{a}}, "stt"},
@@ -189,14 +154,16 @@ func TestUnrelatedSources(t *testing.T) {
 		now        *volleyv1.Map
 		adds, want bool
 	}{
-		"another day":            {over("tuesday/*.tar", nil), false, true},
-		"all days":               {over("*/*.tar", nil), false, false},
-		"a part of the day":      {over("monday/1*.tar", nil), false, false},
-		"samples may have moved": {over("tuesday/*.tar", onlyPhotos), false, false},
-		"they are added":         {over("tuesday/*.tar", onlyPhotos), true, true},
-		"a list":                 {over("tuesday/1.tar", func(m *volleyv1.Map) { m.OverList = "files.txt" }), true, false},
-		"keys of its own":        {over("tuesday/*.tar", func(m *volleyv1.Map) { m.KeyColumns = []string{"__key__"} }), true, false},
-		"an exact plan":          {over("tuesday/*.tar", func(m *volleyv1.Map) { m.Data = nil }), true, false},
+		"another day":               {over("tuesday/*.tar", nil), false, true},
+		"all days":                  {over("*/*.tar", nil), false, false},
+		"a part of the day":         {over("monday/1*.tar", nil), false, false},
+		"samples may have moved":    {over("tuesday/*.tar", onlyPhotos), false, false},
+		"they are added":            {over("tuesday/*.tar", onlyPhotos), true, true},
+		"a list":                    {over("tuesday/1.tar", func(m *volleyv1.Map) { m.OverList = "files.txt" }), true, false},
+		"keys of its own":           {over("tuesday/*.tar", func(m *volleyv1.Map) { m.KeyColumns = []string{"__key__"} }), true, false},
+		"rows of Parquet":           {over("tuesday/*", func(m *volleyv1.Map) { m.Format = formatParquet }), true, false},
+		"a path has many spellings": {over("", func(m *volleyv1.Map) { m.Over = "./tuesday/*.tar" }), true, false},
+		"an exact plan":             {over("tuesday/*.tar", func(m *volleyv1.Map) { m.Data = nil }), true, false},
 	} {
 		if got := AreUnrelated(c.now, over("monday/*.tar", nil), c.adds); got != c.want {
 			t.Errorf("%s: %t", name, got)

@@ -76,7 +76,7 @@ func openParquet(src Source) (p *parquetReader, err error) {
 	p = &parquetReader{src: src, group: -1}
 	defer p.recoverTo(&err)
 	f, err := parquet.OpenFile(src, src.Size,
-		parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true), parquet.ReadBufferSize(32<<10))
+		parquet.SkipMagicBytes(true), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true), parquet.ReadBufferSize(32<<10))
 	if err != nil {
 		return nil, p.fault(0, err)
 	}
@@ -213,14 +213,24 @@ func (p *parquetReader) setView(v View) {
 	}
 }
 
+// describeColumns returns all of the file. It panics if the file is damaged.
+func (p *parquetReader) describeColumns() []HashedColumn {
+	columns := make([]HashedColumn, len(p.names))
+	columns[len(columns)-1] = HashedColumn{Name: p.names[len(columns)-1], Type: "range"} // unless it is stored
+	ofArrow := arrowSignatures(p.arrowSchema)
+	for i, n := range p.stored {
+		columns[i] = HashedColumn{Name: n.name, Type: nodeSignature(n) + ofArrow[i]}
+	}
+	return columns
+}
+
 // hashRecords implements [Reader.HashRecords].
 func (p *parquetReader) hashRecords(yield func(HashedRecord) error) (columns []HashedColumn, err error) {
 	defer p.recoverTo(&err)
-	columns = make([]HashedColumn, len(p.names))
-	columns[len(columns)-1] = HashedColumn{Name: p.names[len(columns)-1], Type: "range"} // unless it is stored
-	ofArrow, columnOf := arrowSignatures(p.arrowSchema), map[*parquetNode]*HashedColumn{}
+	columns = p.describeColumns()
+	columnOf := map[*parquetNode]*HashedColumn{}
 	for i, n := range p.stored {
-		columns[i], columnOf[n] = HashedColumn{Name: n.name, Type: nodeSignature(n) + ofArrow[i]}, &columns[i]
+		columnOf[n] = &columns[i]
 	}
 	var header []byte
 	var leaves []leafHasher

@@ -38,11 +38,16 @@ func planUnits(ctx context.Context, o *Options, l *listing, runs []*run) (err er
 	if o.PlanUnits == nil {
 		return nil
 	}
-	notes := dataset.TableNotes{HasRows: len(l.files)+len(l.aside)+len(l.writerParts)+len(runs) > 0, Pieces: map[string]bool{}}
+	notes := dataset.TableNotes{HasUnknownRows: len(runs) == 0 && len(l.files)+len(l.aside)+len(l.writerParts) > 0}
+	notes.ReadPiece = func(ctx context.Context, p *volleyv1.IdentityPiece) ([]byte, error) {
+		return o.RunCache.read(ctx, pieceFile(o.To, p))
+	}
 	for _, r := range runs {
-		if r.spec != nil {
-			notes.Runs = append(notes.Runs, dataset.NotedRun{Map: r.spec.GetSpace().GetMap(), Units: decodeUnits(r.message.GetUnits()), IsTrial: r.spec.GetResults().GetIsTrial()})
+		if r.spec == nil {
+			notes.HasUnknownRows = true
+			continue
 		}
+		notes.Runs = append(notes.Runs, dataset.NotedRun{Map: r.spec.GetSpace().GetMap(), Units: decodeUnits(r.message.GetUnits()), IsTrial: r.spec.GetResults().GetIsTrial()})
 	}
 	if len(notes.Runs) > 0 {
 		notes.Pieces, err = listStoredPieces(ctx, o.To, runs)

@@ -105,6 +105,8 @@ type Options struct {
 	// KnowsUnits reports whether the coordinator takes DataSet.units. It is nil unless the caller plans them: see
 	// dataset.Built.PlanUnits.
 	KnowsUnits func() bool
+	// KeepsTasksHere comes with KnowsUnits. It reports whether this machine runs all jobs that name no pool or queue.
+	KeepsTasksHere func() bool
 	// SkipsDamagedFiles lets `onError: skip` leave out files of Parquet or tar that cannot be read. The caller then
 	// decides whether the run has succeeded.
 	SkipsDamagedFiles bool

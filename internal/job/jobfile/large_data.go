@@ -4,6 +4,7 @@ package jobfile
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -145,6 +146,9 @@ func (d *LargeData) cutFolder(ctx context.Context, it *inputItem, o bundle.Optio
 }
 
 func (d *LargeData) cutRecords(ctx context.Context, o bundle.Options) (*bundle.Index, error) {
+	if d.records.NeedsUnitPlan() {
+		return nil, errors.New("other nodes have joined since the source was planned; `sendData: true` sends it")
+	}
 	set, err := dataset.Open(ctx, d.spec, d.records)
 	if err != nil {
 		return nil, err

@@ -330,7 +330,7 @@ func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error
 	if m.GetPlacesFiles() && root.get("map").get("files") == nil {
 		addPlacedColumns(ctx, l.Spec, options)
 	}
-	chooseLargeSourceOptions(&options, l.Spec, l.o)
+	chooseLargeSourceOptions(&options, l.Spec, l.o, sendPolicyOf(root))
 	built, err := dataset.Build(ctx, l.dir, m, options)
 	if err != nil {
 		if ctx.Err() != nil {

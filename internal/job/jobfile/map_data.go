@@ -60,13 +60,28 @@ func addDataError(r *report, root *node, err error) {
 }
 
 // chooseLargeSourceOptions says whether a source may be planned by unit, and whether its damaged files fail alone.
-func chooseLargeSourceOptions(options *dataset.BuildOptions, spec *volleyv1.JobSpec, o Options) {
+func chooseLargeSourceOptions(options *dataset.BuildOptions, spec *volleyv1.JobSpec, o Options, policy SendPolicy) {
 	isReadOnce := spec.GetDeferred() == nil && len(spec.GetDependsOn()) == 0
 	if !spec.GetResults().GetWrittenByTasks() || !isReadOnce {
 		return
 	}
 	options.SkipsDamaged = o.SkipsDamagedFiles && spec.GetSpace().GetMap().GetOnError() == volleyv1.OnError_ON_ERROR_SKIP
-	options.MayPlanUnits = o.KnowsUnits
+	if o.KnowsUnits != nil {
+		options.MayPlanUnits = func(isLocal bool) bool { return o.KnowsUnits() && (!isLocal || isNeverSent(spec, o, policy)) }
+	}
+}
+
+// isNeverSent reports whether it is certain, before any node was asked, that tasks read local records in place.
+func isNeverSent(spec *volleyv1.JobSpec, o Options, policy SendPolicy) bool {
+	switch {
+	case policy == SendNever:
+		return true
+	case policy == SendAlways || o.SendData:
+		return false
+	case o.On != "": // those machines share the files
+		return true
+	}
+	return spec.GetQueue() == "" && spec.GetPlacement().GetPool() == "" && o.KeepsTasksHere()
 }
 
 // keepRowsOfOtherRecords makes a job add to its table if it has only some records of its source. built may be nil.

@@ -52,8 +52,15 @@ func keptColumnsOf(spec *volleyv1.JobSpec, o Options) *dataset.KeptColumns {
 
 // warnOfAmbiguity warns that rows cannot be joined to their records, unless a is nil.
 func warnOfAmbiguity(r *report, root *node, a *dataset.Ambiguity, isPython bool) {
+	if a != nil {
+		r.warn(root.find("map.over").node.location(), WarnOfAmbiguity(a, isPython))
+	}
+}
+
+// WarnOfAmbiguity returns nil if a is.
+func WarnOfAmbiguity(a *dataset.Ambiguity, isPython bool) *volleyv1.Finding {
 	if a == nil {
-		return
+		return nil
 	}
 	msg := "the rows cannot be joined to their records, since no column of the source is kept"
 	if len(a.Kept) > 0 {
@@ -76,5 +83,5 @@ func warnOfAmbiguity(r *report, root *node, a *dataset.Ambiguity, isPython bool)
 	case a.Remedy != nil:
 		hint = fmt.Sprintf("add %s to `columns`, or %s", strings.Join(a.Remedy, " and "), hint)
 	}
-	r.warn(root.find("map.over").node.location(), finding.RowsNotJoinable.NewWithRemedy("", msg, hint))
+	return finding.RowsNotJoinable.NewWithRemedy("", msg, hint)
 }

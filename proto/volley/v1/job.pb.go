@@ -4746,7 +4746,7 @@ type UnitPlan struct {
 	Blobs [][]byte `protobuf:"bytes,2,rep,name=blobs,proto3" json:"blobs,omitempty"`
 	// The length of UnitList.unread. The job has so many tasks beyond DataSet.tasks.
 	Unread uint64 `protobuf:"varint,3,opt,name=unread,proto3" json:"unread,omitempty"`
-	// The listing goes on, and AddUnits brings the rest. The table has no rows.
+	// The listing goes on, and AddUnits brings the rest, of which the table has no rows.
 	IsOpen bool `protobuf:"varint,4,opt,name=is_open,json=isOpen,proto3" json:"is_open,omitempty"`
 	// A hash of the names and versions of all that was listed. 0: it is open.
 	SourceVersion uint64 `protobuf:"fixed64,5,opt,name=source_version,json=sourceVersion,proto3" json:"source_version,omitempty"`

@@ -23,33 +23,40 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Unit is a tar file, or a range of keys whose objects are the records. Its
-// records have successive numbers.
+// Unit is a shard, which is a file of tar or Parquet, or a range of keys whose
+// objects are the records. Its records have successive numbers.
 type Unit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The URL of the tar file, or of the first object.
+	// The URL or path of the shard, or the URL of the first object.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The version of a tar file.
+	// The version of a shard. That of a local one has its times of modification
+	// and of change.
 	Etag string `protobuf:"bytes,2,opt,name=etag,proto3" json:"etag,omitempty"`
 	Size int64  `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
-	// 0: the tar file has no sample, or is unread.
+	// 0: the shard is empty, or is unread.
 	Records uint64 `protobuf:"varint,4,opt,name=records,proto3" json:"records,omitempty"`
-	// As DataSet.index, for this unit alone: itself for a tar file, and its blob
+	// As DataSet.index, for this unit alone: itself for a shard, and its blob
 	// for a range.
 	Index       []byte `protobuf:"bytes,5,opt,name=index,proto3" json:"index,omitempty"`
 	IndexDigest []byte `protobuf:"bytes,6,opt,name=index_digest,json=indexDigest,proto3" json:"index_digest,omitempty"`
 	// As in DataSet.
 	Identities []*IdentityPiece `protobuf:"bytes,7,rep,name=identities,proto3" json:"identities,omitempty"`
 	Keys       []*IdentityPiece `protobuf:"bytes,8,rep,name=keys,proto3" json:"keys,omitempty"`
-	// The columns that its samples have.
+	// The columns that the samples of a tar file have.
 	Columns []string `protobuf:"bytes,9,rep,name=columns,proto3" json:"columns,omitempty"`
-	// Why a task could not read the tar file. It then has no records.
+	// Why a task could not read the shard. It then has no records.
 	Error       string `protobuf:"bytes,10,opt,name=error,proto3" json:"error,omitempty"`
 	FirstRecord uint64 `protobuf:"varint,11,opt,name=first_record,json=firstRecord,proto3" json:"first_record,omitempty"`
 	// Of a unit that a job has gained while it ran: its first task, and how many
 	// records each of its tasks has. 0: one task has all.
 	FirstTask      uint64 `protobuf:"varint,12,opt,name=first_task,json=firstTask,proto3" json:"first_task,omitempty"`
 	RecordsPerTask uint64 `protobuf:"varint,13,opt,name=records_per_task,json=recordsPerTask,proto3" json:"records_per_task,omitempty"`
+	// A hash of the names and types of the columns of a Parquet file.
+	ColumnTypes uint64 `protobuf:"fixed64,14,opt,name=column_types,json=columnTypes,proto3" json:"column_types,omitempty"`
+	// What all shards of a source decide together: the part that the types of the
+	// columns have in each identity, and the columns with encoded images or the like.
+	SchemaIdentity uint64   `protobuf:"fixed64,15,opt,name=schema_identity,json=schemaIdentity,proto3" json:"schema_identity,omitempty"`
+	Media          []string `protobuf:"bytes,16,rep,name=media,proto3" json:"media,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -175,12 +182,34 @@ func (x *Unit) GetRecordsPerTask() uint64 {
 	return 0
 }
 
+func (x *Unit) GetColumnTypes() uint64 {
+	if x != nil {
+		return x.ColumnTypes
+	}
+	return 0
+}
+
+func (x *Unit) GetSchemaIdentity() uint64 {
+	if x != nil {
+		return x.SchemaIdentity
+	}
+	return 0
+}
+
+func (x *Unit) GetMedia() []string {
+	if x != nil {
+		return x.Media
+	}
+	return nil
+}
+
 // UnitList is the content of the blob UnitPlan.list.
 type UnitList struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// These have the DataSet.records first records, in order.
 	Units []*Unit `protobuf:"bytes,1,rep,name=units,proto3" json:"units,omitempty"`
-	// These have only a name and a version. Task DataSet.tasks + i reads the i-th.
+	// These have only a name, a version and `column_types`. Task DataSet.tasks + i
+	// reads the i-th.
 	Unread        []*Unit `protobuf:"bytes,2,rep,name=unread,proto3" json:"unread,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -465,7 +494,7 @@ var File_volley_v1_unit_proto protoreflect.FileDescriptor
 
 const file_volley_v1_unit_proto_rawDesc = "" +
 	"\n" +
-	"\x14volley/v1/unit.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\"\xe7\x03\n" +
+	"\x14volley/v1/unit.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\"\xdb\x04\n" +
 	"\x04Unit\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\vR\x04name\x12\x18\n" +
 	"\x04etag\x18\x02 \x01(\tB\x04\x80\xd3\x18\vR\x04etag\x12\x18\n" +
@@ -483,7 +512,10 @@ const file_volley_v1_unit_proto_rawDesc = "" +
 	"\ffirst_record\x18\v \x01(\x04B\x04\x80\xd3\x18\vR\vfirstRecord\x12#\n" +
 	"\n" +
 	"first_task\x18\f \x01(\x04B\x04\x80\xd3\x18\vR\tfirstTask\x12.\n" +
-	"\x10records_per_task\x18\r \x01(\x04B\x04\x80\xd3\x18\vR\x0erecordsPerTask\"f\n" +
+	"\x10records_per_task\x18\r \x01(\x04B\x04\x80\xd3\x18\vR\x0erecordsPerTask\x12'\n" +
+	"\fcolumn_types\x18\x0e \x01(\x06B\x04\x80\xd3\x18\vR\vcolumnTypes\x12-\n" +
+	"\x0fschema_identity\x18\x0f \x01(\x06B\x04\x80\xd3\x18\vR\x0eschemaIdentity\x12\x1a\n" +
+	"\x05media\x18\x10 \x03(\tB\x04\x80\xd3\x18\vR\x05media\"f\n" +
 	"\bUnitList\x12+\n" +
 	"\x05units\x18\x01 \x03(\v2\x0f.volley.v1.UnitB\x04\x80\xd3\x18\vR\x05units\x12-\n" +
 	"\x06unread\x18\x02 \x03(\v2\x0f.volley.v1.UnitB\x04\x80\xd3\x18\vR\x06unread\"\x8b\x01\n" +

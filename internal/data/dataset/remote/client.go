@@ -29,6 +29,14 @@ type Client struct {
 	readable sync.Map // bucket to the key of an object that the SDK has got from it
 }
 
+// NoteReadable names an object that was read at some time. If others are refused before this process has read any, it
+// tells whether that is their own fault.
+func NoteReadable(ctx context.Context, url string) {
+	if bucket, key, err := splitURL(url); err == nil {
+		clientOf(ctx).readable.LoadOrStore(bucket, key)
+	}
+}
+
 // failsAlone returns ErrRefused or ErrServerFault if err is about one object, while the same credentials still reach
 // another; else nil.
 func (c *Client) failsAlone(ctx context.Context, err error, bucket, key string) (cause error) {

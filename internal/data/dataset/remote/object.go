@@ -27,6 +27,16 @@ var (
 	ErrChecksum    = errors.New("the content of the object has not the checksum that the server has sent")
 )
 
+// FindObjectError returns the cause of err if that concerns one object only, and else nil.
+func FindObjectError(err error) error {
+	for _, cause := range [...]error{ErrVanished, ErrChanged, ErrArchived, ErrSize, ErrRefused, ErrServerFault, ErrChecksum, ErrNotSent} {
+		if errors.Is(err, cause) {
+			return cause
+		}
+	}
+	return nil
+}
+
 // Object is one version of an object.
 type Object struct {
 	// URL is s3://BUCKET/KEY, with the key as it is: nothing is escaped. Reading needs URL, ETag and Size.

@@ -49,7 +49,7 @@ class DataClient:
 
     def read_tail(self, file: int, file_count: int) -> bytes:
         """Return the end of a file, and ask for those of the next files."""
-        wanted = range(file, min(file + _DOWNLOADS, file_count))
+        wanted = range(file, max(file + 1, min(file + _DOWNLOADS, file_count)))
         self._tails = {n: self._tails.get(n) or self.start_read(n, -_TAIL_BYTES, _TAIL_BYTES) for n in wanted}
         return self._tails.pop(file).result()
 

@@ -1,0 +1,344 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package dataset
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/internal/data/dataset/remote"
+	"github.com/volley-batch/volley/internal/data/table"
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	// Of tar files that the table does not know, the submit reads one in shardsPerSample, and at most
+	// maxSampledShards, to learn the columns.
+	shardsPerSample  = 32
+	maxSampledShards = 4
+	// shardsPerSlot is how many unread shards each slot must get, since a task has a whole one. The submit reads fewer
+	// itself, and their records are then spread over all slots. A slow model may spend hours on a Parquet file of more
+	// than longShardRows, while other slots have nothing left.
+	shardsPerSlot     = 2
+	longShardsPerSlot = 8
+	longShardRows     = 1 << 16
+	// parallelRequests is how many footers, or pieces of the table, are read at a time.
+	parallelRequests = 64
+)
+
+// shardPlanner is the part of a unitPlanner for files of tar or Parquet.
+type shardPlanner struct {
+	source unitSource
+	o      BuildOptions
+	store  *unitStore
+	// shards are all, as unread units.
+	shards []*volleyv1.Unit
+
+	// mu guards what follows while shards are read side by side.
+	mu sync.Mutex
+	// read and damaged have what this process has found.
+	read    map[shardVersion]*volleyv1.Unit
+	damaged map[shardVersion]*table.Error
+	// footers has an example for each Unit.column_types.
+	footers       map[uint64]*exampleFooter
+	hasLongShards bool
+}
+
+// newShardPlanner gives b its example, without reading any shard.
+func newShardPlanner(b *builder, options table.Options, store *unitStore) (*shardPlanner, error) {
+	s := &tableScanner{builder: b, options: options}
+	if err := s.choosePartitions(); err != nil {
+		return nil, err
+	}
+	b.allPartitions = b.index.partitions
+	if err := s.chooseKeys(); err != nil {
+		return nil, err
+	}
+	p := &shardPlanner{
+		source: unitSource{m: proto.CloneOf(b.m), at: b.at, partitions: b.allPartitions, cacheDir: b.o.CacheDir}, o: b.o, store: store,
+		read: map[shardVersion]*volleyv1.Unit{}, damaged: map[shardVersion]*table.Error{}, footers: map[uint64]*exampleFooter{},
+	}
+	p.source.m.Format = mapFormats[options.Format]
+	for _, f := range b.found.eachFile {
+		p.shards = append(p.shards, describeShard(b.at, f))
+	}
+	return p, describeUnreadShards(b, options.Format)
+}
+
+// plan reads the shards that the job needs before it starts, and leaves the others unread.
+func (p *shardPlanner) plan(ctx context.Context, adds bool, o UnitOptions) (*unitPlan, error) {
+	choice := newShardChoice(p.source.m, adds, p.shards, o.Table)
+	for version := range choice.known {
+		remote.NoteReadable(ctx, version.name)
+		break
+	}
+	if err := p.readFooters(ctx, choice, o); err != nil {
+		return nil, err
+	}
+	if err := p.readNeededShards(ctx, choice, o); err != nil {
+		return nil, err
+	}
+	list := proto.CloneOf(p.listUnits(choice))
+	if err := p.checkDamage(list); err != nil {
+		return nil, err
+	}
+	b := p.source.newBuilder(ctx, p.store.blobs)
+	b.o.Kept = p.o.Kept
+	if err := describeShards(b, list, p.footers); err != nil {
+		return nil, err
+	}
+	if err := p.setSchema(ctx, list.GetUnits(), &b.schema, o.Table); err != nil {
+		return nil, err
+	}
+	wasRead := func(u *volleyv1.Unit) bool { return p.read[versionOf(u)] != nil }
+	if err := checkKeptColumnsOfShards(b, list.GetUnits(), wasRead); err != nil {
+		return nil, err
+	}
+	plan := &unitPlan{data: b.data, list: list, listed: p.shards, ambiguity: b.ambiguity}
+	plan.warnings = finding.Append(b.warnings, p.listDamage().toWarning())
+	plan.mayLoseRows = slices.ContainsFunc(p.shards, func(u *volleyv1.Unit) bool {
+		return p.damaged[versionOf(u)] != nil && choice.mustCompare(u) && choice.lastReadable[u.GetName()] == nil
+	})
+	var err error
+	plan.data.Schema, err = b.schema.encode(p.source.m.GetOver())
+	return plan, err
+}
+
+// listUnits returns the shards as they are known by now.
+func (p *shardPlanner) listUnits(choice *shardChoice) *volleyv1.UnitList {
+	list := new(volleyv1.UnitList)
+	for _, shard := range p.shards {
+		u := cmp.Or(choice.known[versionOf(shard)], p.read[versionOf(shard)])
+		isDamaged := p.damaged[versionOf(shard)] != nil
+		if u == nil && isDamaged { // so that it keeps its rows
+			u = choice.lastReadable[shard.GetName()]
+		}
+		if u != nil {
+			list.Units = append(list.Units, u)
+		} else if !isDamaged {
+			list.Unread = append(list.Unread, shard)
+		}
+	}
+	return list
+}
+
+// readFooters learns the types of all Parquet files, since together they decide how a program sees each record. For
+// the files that the table knows, one with the same types will do.
+func (p *shardPlanner) readFooters(ctx context.Context, choice *shardChoice, o UnitOptions) error {
+	if p.source.m.GetFormat() != formatParquet {
+		return nil
+	}
+	unseen := slices.DeleteFunc(p.listUnits(choice).GetUnread(), func(u *volleyv1.Unit) bool { return u.GetColumnTypes() != 0 })
+	if err := p.visitShards(ctx, unseen, parallelRequests, "read the footers of %s of %s files", o, p.readFooter); err != nil {
+		return err
+	}
+	for _, shard := range p.shards {
+		if known := choice.known[versionOf(shard)]; known.GetRecords() > 0 && p.footers[known.GetColumnTypes()] == nil {
+			if err := p.noteDamage(shard, p.readFooter(ctx, shard)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// readFooter sets Unit.column_types, unless the file is empty.
+func (p *shardPlanner) readFooter(ctx context.Context, shard *volleyv1.Unit) error {
+	footer, err := readParquetFooter(ctx, p.source.at, fileOfShard(p.source.at, shard))
+	if err != nil { // reading the file names the fault in the words of an exact plan
+		return cmp.Or(p.readShard(ctx, shard), fileError(shard.GetName(), err))
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if footer.Rows == 0 {
+		p.read[versionOf(shard)] = shard
+		return nil
+	}
+	p.hasLongShards = p.hasLongShards || footer.Rows > longShardRows
+	shard.ColumnTypes = hashColumnTypes(footer.Columns)
+	if other := p.footers[shard.GetColumnTypes()]; other == nil || shard.GetName() < other.shard.GetName() {
+		p.footers[shard.GetColumnTypes()] = &exampleFooter{shard: shard, columns: footer.Columns, dialect: footer.Dialect}
+	}
+	return nil
+}
+
+// readNeededShards reads those that may have rows, those that are too few for the tasks, and some samples.
+func (p *shardPlanner) readNeededShards(ctx context.Context, choice *shardChoice, o UnitOptions) error {
+	defer scanCache(p.o.CacheDir).trim(maxScanCacheBytes)
+	toRead := p.listUnits(choice).GetUnread()
+	compared := slices.DeleteFunc(slices.Clone(toRead), func(u *volleyv1.Unit) bool { return !choice.mustCompare(u) })
+	perSlot := uint64(shardsPerSlot)
+	if p.hasLongShards {
+		perSlot = longShardsPerSlot
+	}
+	if uint64(len(toRead)-len(compared)) >= perSlot*o.Slots {
+		toRead = compared
+	}
+	for count := min(max(len(p.shards)/shardsPerSample, 1), maxSampledShards); ; count *= 2 {
+		if err := p.visitShards(ctx, toRead, maxParallelScans, "read %s of %s shards", o, p.readShard); err != nil {
+			return err
+		}
+		toRead = p.chooseSamples(p.listUnits(choice), choice.triedRecords, count)
+		if len(toRead) == 0 {
+			return nil
+		}
+	}
+}
+
+// chooseSamples returns about so many unread shards, or none if the others tell enough.
+func (p *shardPlanner) chooseSamples(list *volleyv1.UnitList, triedRecords uint64, count int) []*volleyv1.Unit {
+	unread := list.GetUnread()
+	switch {
+	case len(unread) == 0:
+		return nil
+	case countLeadingRecords(list) < triedRecords:
+		return unread[:min(count, len(unread))]
+	case p.source.m.GetFormat() == formatParquet: // only values show which columns have media
+		return listFirstOfUnreadTypes(list)
+	case p.hasNamedColumns(list.GetUnits()):
+		return nil
+	}
+	return spreadOver(unread, count)
+}
+
+// countLeadingRecords counts the records before the first unread shard.
+func countLeadingRecords(list *volleyv1.UnitList) (records uint64) {
+	for _, u := range list.GetUnits() {
+		if u.GetName() < list.GetUnread()[0].GetName() {
+			records += u.GetRecords()
+		}
+	}
+	return records
+}
+
+// listFirstOfUnreadTypes returns one shard for each Unit.column_types that only unread ones have.
+func listFirstOfUnreadTypes(list *volleyv1.UnitList) (first []*volleyv1.Unit) {
+	isSeen := map[uint64]bool{}
+	for _, u := range list.GetUnits() {
+		isSeen[u.GetColumnTypes()] = true
+	}
+	for _, u := range list.GetUnread() {
+		if !isSeen[u.GetColumnTypes()] {
+			isSeen[u.GetColumnTypes()] = true
+			first = append(first, u)
+		}
+	}
+	return first
+}
+
+// spreadOver returns up to so many shards at even distances, beginning with the first.
+func spreadOver(shards []*volleyv1.Unit, count int) (some []*volleyv1.Unit) {
+	count = min(count, len(shards))
+	for i := range count {
+		some = append(some, shards[i*(len(shards)-1)/max(count-1, 1)])
+	}
+	return some
+}
+
+// hasNamedColumns reports whether some tar files have samples, and all the columns that the job names.
+func (p *shardPlanner) hasNamedColumns(units []*volleyv1.Unit) bool {
+	named := p.source.m.GetColumns()
+	if p.o.Kept != nil {
+		named = slices.Concat(named, p.o.Kept.Names)
+	}
+	var columns []string
+	for _, u := range units {
+		columns = uniteColumns(columns, u.GetColumns())
+	}
+	return len(columns) > 0 && checkSelected(named, append(columns, p.source.partitions.listKeys()...)) == nil
+}
+
+func (p *shardPlanner) readShard(ctx context.Context, shard *volleyv1.Unit) error {
+	u, err := p.source.buildShard(ctx, shard)
+	if err != nil {
+		return err
+	}
+	p.mu.Lock()
+	p.read[versionOf(shard)] = u.Unit
+	p.mu.Unlock()
+	return p.store.keep(u)
+}
+
+// visitShards calls read for so many shards at a time, and notes the damaged ones. progress is for o.OnProgress.
+func (p *shardPlanner) visitShards(
+	ctx context.Context, shards []*volleyv1.Unit, width int, progress string, o UnitOptions, read func(context.Context, *volleyv1.Unit) error,
+) error {
+	done := uint64(0)
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(width)
+	for _, shard := range shards {
+		group.Go(func() error {
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			err := p.noteDamage(shard, read(ctx, shard))
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			done++
+			o.OnProgress(progress, done, uint64(len(shards)))
+			return err
+		})
+	}
+	return group.Wait()
+}
+
+// noteDamage returns the error from reading a shard, unless that fails alone.
+func (p *shardPlanner) noteDamage(shard *volleyv1.Unit, err error) error {
+	damage := findDamage(shard, err)
+	if damage == nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.damaged[versionOf(shard)] = damage
+	return nil
+}
+
+// listDamage returns the shards that this process could not read.
+func (p *shardPlanner) listDamage() *DamageError {
+	damage := new(DamageError)
+	for _, shard := range p.shards {
+		if e := p.damaged[versionOf(shard)]; e != nil {
+			damage.Files = append(damage.Files, e)
+		}
+	}
+	return damage
+}
+
+func (p *shardPlanner) checkDamage(list *volleyv1.UnitList) error {
+	over := p.source.m.GetOver()
+	hasRecords := slices.ContainsFunc(list.GetUnits(), func(u *volleyv1.Unit) bool { return u.GetRecords() > 0 })
+	switch {
+	case len(p.damaged) > 0 && (!p.o.SkipsDamaged || !hasRecords):
+		return fmt.Errorf("map.over: %w", p.listDamage())
+	case hasRecords:
+		return nil
+	case p.source.m.GetFormat() == formatSamples:
+		return noRecordsError(over, "no records: no member is a file with a name such as 0001.jpg")
+	}
+	return noRecordsError(over, "no records: all %d files are empty", len(p.shards))
+}
+
+// setSchema completes the identities of the shards that were just read, and changes those of the table's if the source
+// has had other types before.
+func (p *shardPlanner) setSchema(ctx context.Context, units []*volleyv1.Unit, s *schema, notes TableNotes) error {
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(parallelRequests)
+	for _, u := range units {
+		group.Go(func() error {
+			read := func(piece *volleyv1.IdentityPiece) ([]byte, error) { return p.store.readPiece(ctx, piece, notes) }
+			if err := changeSchema(u, s, read, p.store.put); err != nil {
+				return fmt.Errorf("identify the records of %s: %w", u.GetName(), err)
+			}
+			return nil
+		})
+	}
+	return group.Wait()
+}

@@ -1,0 +1,228 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package dataset
+
+import (
+	"archive/tar"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"google.golang.org/protobuf/proto"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// unitRun is a job over local shards whose tasks have read theirs.
+type unitRun struct {
+	built *Built
+	spec  *volleyv1.JobSpec
+	units []*volleyv1.Unit
+	// readByTasks counts shards. pieces are the identities and keys that its table has afterwards.
+	readByTasks int
+	pieces      map[string][]byte
+}
+
+// runByUnit continues the table of an earlier run, which may be nil.
+func runByUnit(t *testing.T, dir string, m *volleyv1.Map, o BuildOptions, earlier *unitRun) (*unitRun, error) {
+	t.Helper()
+	m = proto.CloneOf(m)
+	o.Keys = true
+	o.HashBytes = -1
+	o.MayPlanUnits = func(bool) bool { return true }
+	built, err := Build(t.Context(), dir, m, o)
+	must(t, err)
+	t.Cleanup(func() { _ = built.Close() })
+	r := &unitRun{built: built, spec: &volleyv1.JobSpec{SubmitDir: dir, Space: &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: m}}}, pieces: map[string][]byte{}}
+	notes := TableNotes{Pieces: map[string]bool{}}
+	notes.ReadPiece = func(_ context.Context, p *volleyv1.IdentityPiece) ([]byte, error) {
+		return r.pieces[string(p.GetDigest())], nil
+	}
+	if earlier != nil {
+		notes.Runs = []NotedRun{{Map: earlier.spec.GetSpace().GetMap(), Units: earlier.units}}
+		for digest, content := range earlier.pieces {
+			notes.Pieces[digest] = true
+			r.pieces[digest] = content
+		}
+	}
+	r.units, _, err = built.PlanUnits(t.Context(), r.spec, UnitOptions{Table: notes, Slots: 1, OnProgress: func(string, ...uint64) {}})
+	if err != nil {
+		return nil, err
+	}
+	for _, digest := range m.GetData().GetUnits().GetBlobs() {
+		r.pieces[string(digest)], err = readBlob(t.Context(), built, digest, "piece")
+		must(t, err)
+	}
+	set, err := Open(t.Context(), r.spec, built)
+	must(t, err)
+	for n := range m.GetData().GetUnits().GetUnread() {
+		shard, err := ReadShard(t.Context(), m, set, set.UnreadShard(m.GetData().GetTasks()+n), t.TempDir())
+		must(t, err)
+		for _, digest := range BlobsOfUnit(shard.Unit) {
+			r.pieces[string(digest)], err = shard.ReadBlob(digest)
+			must(t, err)
+		}
+		r.units = append(r.units, shard.Unit)
+		r.readByTasks++
+		shard.Close()
+	}
+	return r, nil
+}
+
+// checkAgainstExactPlan is why a table of an earlier release continues, and why a program sees the same batches.
+func (r *unitRun) checkAgainstExactPlan(t *testing.T, m *volleyv1.Map) {
+	t.Helper()
+	m = proto.CloneOf(m)
+	exact, err := Build(t.Context(), r.spec.GetSubmitDir(), m, BuildOptions{Keys: true})
+	must(t, err)
+	defer exact.Close()
+	units := slices.SortedFunc(slices.Values(r.units), func(a, b *volleyv1.Unit) int { return strings.Compare(a.GetName(), b.GetName()) })
+	byUnit := SpecWithUnits(r.spec, units).GetSpace().GetMap().GetData()
+	for what, piecesOf := range map[string]func(*volleyv1.DataSet) []*volleyv1.IdentityPiece{"identities": (*volleyv1.DataSet).GetIdentities, "keys": KeysOf} {
+		var got []byte
+		for _, p := range piecesOf(byUnit) {
+			got = append(got, r.pieces[string(p.GetDigest())]...)
+		}
+		want, err := readBlob(t.Context(), exact, piecesOf(m.GetData())[0].GetDigest(), what)
+		must(t, err)
+		if !bytes.Equal(want, got) {
+			t.Errorf("the %s differ", what)
+		}
+	}
+	if m.GetFormat() != formatParquet { // tasks may find further members
+		return
+	}
+	var want, got schema
+	must(t, errors.Join(json.Unmarshal([]byte(m.GetData().GetSchema()), &want), json.Unmarshal([]byte(byUnit.GetSchema()), &got)))
+	if diff := cmp.Diff(want, got, cmpopts.IgnoreUnexported(schema{}, valueType{}), cmpopts.IgnoreFields(schema{}, "Examples", "Identity", "Partitions")); diff != "" {
+		t.Errorf("the schemas differ:\n%s", diff)
+	}
+}
+
+type photoRow struct {
+	ID    int32
+	Label string
+	Photo []byte
+}
+
+func photoShard(t *testing.T, first int32) string {
+	t.Helper()
+	var rows []photoRow
+	for id := first; id < first+3; id++ {
+		rows = append(rows, photoRow{id, "cat", fmt.Appendf(nil, "\xff\xd8\xff%070d", id)})
+	}
+	return parquetOf(t, rows)
+}
+
+func TestShardsHaveTheIdentitiesOfAnExactPlan(t *testing.T) {
+	t.Parallel()
+	type widerRow struct {
+		ID    int64
+		Score float32
+	}
+	content := files{"rows/day=1/empty.parquet": "", "rows/day=x/none.parquet": parquetOf(t, []photoRow{})}
+	for n := range int32(6) {
+		content[fmt.Sprintf("rows/day=%d/part.parquet", n)] = photoShard(t, 10*n)
+		content[fmt.Sprintf("samples/day=%d/part.tar", n)] = tarOf(t, tar.FormatPAX, fmt.Sprintf("%d.jpg=photo", n), "x.jpg=same", "x.txt=a caption")
+	}
+	content["rows/day=3/wider.parquet"] = parquetOf(t, []widerRow{{100, 0.5}})
+	content["samples/day=3/more.tar"] = tarOf(t, tar.FormatPAX, "y.jpg=photo", "y.json={}")
+	dir := write(t, t.TempDir(), content)
+	for name, m := range map[string]*volleyv1.Map{
+		"rows":                    {Over: "rows"},
+		"no partitions":           {Over: "rows/day=3/*.parquet"},
+		"some columns":            {Over: "rows/*/*.parquet", Columns: []string{"Photo", "ID"}},
+		"a column that most lack": {Over: "rows", Columns: []string{"Score", "day"}},
+		"a key of other columns":  {Over: "rows", Columns: []string{"Photo"}, KeyColumns: []string{"day", "Label"}},
+		"samples":                 {Over: "samples"},
+		"one member":              {Over: "samples", Columns: []string{"jpg"}},
+		"their places":            {Over: "samples", Columns: []string{"__url__", "txt", "day"}, KeyColumns: []string{"__key__", "day"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m.Typed = true
+			m.Serve = true
+			first, err := runByUnit(t, dir, m, BuildOptions{}, nil)
+			must(t, err)
+			if len(first.units) > 3 && first.readByTasks < 4 {
+				t.Errorf("tasks have read only %d of %d shards", first.readByTasks, len(first.units))
+			}
+			first.checkAgainstExactPlan(t, m)
+			second, err := runByUnit(t, dir, m, BuildOptions{}, first)
+			must(t, err)
+			if blobs := second.spec.GetSpace().GetMap().GetData().GetUnits().GetBlobs(); second.readByTasks+len(blobs) > 0 {
+				t.Errorf("the second run has %d new pieces, and its tasks have read %d shards", len(blobs), second.readByTasks)
+			}
+			second.checkAgainstExactPlan(t, m)
+		})
+	}
+}
+
+func TestShardsFollowTheirSource(t *testing.T) {
+	t.Parallel()
+	dir := write(t, t.TempDir(), files{"1.parquet": photoShard(t, 10), "2.parquet": photoShard(t, 20), "3.parquet": photoShard(t, 30)})
+	m := &volleyv1.Map{Over: "*.parquet", Typed: true, Serve: true}
+	editInPlace := func() {
+		path := filepath.Join(dir, "2.parquet")
+		was, err := os.Stat(path)
+		must(t, err)
+		write(t, dir, files{"2.parquet": photoShard(t, 40)})
+		must(t, os.Chtimes(path, was.ModTime(), was.ModTime()))
+	}
+	var last *unitRun
+	for _, step := range []struct {
+		name string
+		edit func()
+	}{
+		{"first", func() {}},
+		{"a new column", func() { write(t, dir, files{"4.parquet": parquetOf(t, []struct{ Note string }{{"new"}})}) }},
+		{"the only shard whose values the submit has seen is gone", func() { must(t, os.Remove(filepath.Join(dir, "1.parquet"))) }},
+		{"the column is gone", func() { must(t, os.Remove(filepath.Join(dir, "4.parquet"))) }},
+		{"an edit that keeps the size and the time", editInPlace},
+	} {
+		t.Log(step.name)
+		step.edit()
+		var err error
+		last, err = runByUnit(t, dir, m, BuildOptions{}, last)
+		must(t, err)
+		last.checkAgainstExactPlan(t, m)
+	}
+}
+
+func TestFaultsOfParquetAreFoundBeforeTheJob(t *testing.T) {
+	t.Parallel()
+	content := files{}
+	for n := range int32(8) {
+		content[fmt.Sprintf("%d.parquet", n)] = photoShard(t, 10*n)
+	}
+	dir := write(t, t.TempDir(), content)
+	m := &volleyv1.Map{Over: "*.parquet", Typed: true, Serve: true}
+	r, err := runByUnit(t, dir, m, BuildOptions{Kept: new(KeptColumns{Names: []string{"Label"}})}, nil)
+	must(t, err)
+	if a := r.built.Ambiguity; a == nil || a.Records != [2]uint64{0, 1} || !slices.Equal(a.Remedy, []string{"ID"}) {
+		t.Errorf("the ambiguity is %+v", a)
+	}
+	if _, err := runByUnit(t, dir, &volleyv1.Map{Over: "*.parquet", Typed: true, Serve: true, Columns: []string{"photo"}}, BuildOptions{}, nil); err == nil {
+		t.Error("a column that no file has is accepted")
+	}
+
+	write(t, dir, files{"3.parquet": content["3.parquet"][:100], "6.parquet": "<html>"})
+	_, err = runByUnit(t, dir, m, BuildOptions{}, nil)
+	if damage, ok := errors.AsType[*DamageError](err); !ok || len(damage.Files) != 2 || !strings.Contains(damage.Files[0].Msg, "the end of this Parquet file") {
+		t.Errorf("got %v, want 3.parquet and 6.parquet", err)
+	}
+	skipping, err := runByUnit(t, dir, m, BuildOptions{SkipsDamaged: true}, r)
+	must(t, err)
+	if records := skipping.spec.GetSpace().GetMap().GetData().GetRecords(); records != 24 || skipping.built.HasSkippedFiles {
+		t.Errorf("%d records, want those of the damaged shards too", records)
+	}
+}
