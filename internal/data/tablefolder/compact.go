@@ -89,6 +89,10 @@ func keepAllRows(ctx context.Context, p *Publisher) ([]*tablePart, error) {
 	if err != nil {
 		return nil, err
 	}
+	if l.listResurfaced().countRows() > 0 {
+		return nil, fmt.Errorf("%s has rows that a run has dropped, or that are also in a part that you have changed, so %w: "+
+			"run the job file or script again, which takes them out", p.options.To, ErrNotReady)
+	}
 	p.keepRows(collectRows(l.listPublished()))
 	parts, err := p.findChangedParts(ctx)
 	if err != nil {

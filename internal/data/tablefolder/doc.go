@@ -89,7 +89,9 @@
 // The new file is staged, listed in the manifest and published, and then the old ones are deleted (replaceFiles in
 // merger.go). So readers never miss a row, but find some twice if that is killed. The next publisher chooses for each
 // part the file that was merged last, and removes the others. If a user has changed one of the two by then, the
-// user's version stays, and the other's rows are set aside (listDoubledInChanged in listing.go).
+// user's version stays, and the other's rows are set aside (listDoubledInChanged in listing.go). The same holds for a file
+// that a backup or an editor puts back after a merge, unless it has rows that were dropped since (enterReturnedFiles in
+// manifest.go). [Compact] drops no rows, so it leaves all that to the next run.
 //
 // A member that loses rows is copied out, to a staged file and one that is set aside. The same step as in a merge then
 // replaces the merged file by one with the other members. So one changed record rewrites up to 128 MiB.

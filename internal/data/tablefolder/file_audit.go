@@ -255,13 +255,7 @@ func (l *listing) listReusable(ctx context.Context, o *Options) (files []*partFi
 	if o.FileFolders.IsEmpty() {
 		return files, 0, nil
 	}
-	held := rowSets{}
-	for _, f := range files {
-		if f.rows != nil {
-			held.ofPart(f.originalID()).Union(f.rows)
-		}
-	}
-	audit, err := newFileAudit(ctx, o, held)
+	audit, err := newFileAudit(ctx, o, collectRowsByOrigin(files))
 	if err != nil {
 		return nil, 0, err
 	}

@@ -100,6 +100,17 @@ func collectRows(files []*partFile) rowSets {
 	return all
 }
 
+// collectRowsByOrigin is collectRows with the ids that the rows had in the table.
+func collectRowsByOrigin(files []*partFile) rowSets {
+	all := rowSets{}
+	for _, f := range files {
+		if f.rows != nil {
+			all.ofPart(f.originalID()).Union(f.rows)
+		}
+	}
+	return all
+}
+
 // ReadRunFacts returns what the runs of a table were seen to use, the newest first.
 func ReadRunFacts(ctx context.Context, to string, cache *RunCache) (facts []*volleyv1.RunFacts, hasNodeCheck bool, _ error) {
 	runs, err := readRuns(ctx, &Options{To: to, RunCache: cache})

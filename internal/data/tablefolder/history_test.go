@@ -201,7 +201,7 @@ func (l *forgetfulLab) compact(steps int64) bool {
 	before := l.user.readTable()
 	changed := l.user.readChangedParts()
 	_, err := compactWith(l.Context(), l.to, killAfter(steps))
-	if errors.Is(err, ErrNoTable) {
+	if errors.Is(err, ErrNoTable) || (errors.Is(err, ErrNotReady) && l.mayHaveDoubles) {
 		return true
 	}
 	isDone := l.noteEndOfPublisher(err)

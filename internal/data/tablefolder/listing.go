@@ -95,23 +95,38 @@ func (l *listing) listRowsOfChangedFiles() rowSets {
 	return all
 }
 
-// listResurfaced returns the rows that are in the table although a run has dropped them, as after a newer copy of
-// the folder was written over an older one. Rows that come back properly have another id. All footers were read.
+// listMergedRows returns the rows of the members of merged files.
+func (l *listing) listMergedRows() rowSets {
+	return collectRows(slices.DeleteFunc(l.listPublished(), func(f *partFile) bool { return f.mergedIn == nil }))
+}
+
+// listResurfaced returns the rows that the next run takes out unless they are of its records. All footers were read.
 func (l *listing) listResurfaced() rowSets {
-	present := collectRows(l.listInTable())
-	found := l.manifest.Outdated.intersection(present)
-	for _, f := range l.aside {
-		if f.rows != nil && present[f.aside.origin] != nil {
-			both := f.rows.Clone()
-			both.Intersect(present[f.aside.origin])
-			found.ofPart(f.aside.origin).Union(both)
-		}
-	}
+	found := l.listDroppedInTable()
 	found.union(l.listDoubledInChanged())
 	return found
 }
 
-// listDoubledInChanged returns the rows that a killed merge has left in two files, one of which a user has changed since.
+// listDroppedInTable returns the rows that are in the table although a run has dropped them, as after a newer copy of
+// the folder was written over an older one. Rows that come back properly have another id.
+func (l *listing) listDroppedInTable() rowSets {
+	dropped := collectRowsByOrigin(l.aside)
+	dropped.union(l.manifest.Outdated)
+	found := dropped.intersection(collectRows(l.listInTable()))
+	for id, files := range indexFiles(l.listPublished()) { // a part only loses rows, so this needs no record of the drop
+		if len(files) < 2 || !slices.ContainsFunc(files, func(f *partFile) bool { return f.mergedIn != nil }) {
+			continue
+		}
+		for _, f := range files {
+			lacking := collectRows(files)
+			lacking.subtract(rowSets{id: f.rows})
+			found.union(lacking)
+		}
+	}
+	return found
+}
+
+// listDoubledInChanged returns the rows that are in two files because of a merge, one of which a user has changed.
 func (l *listing) listDoubledInChanged() rowSets {
 	doubled := rowSets{}
 	published := indexFiles(l.listPublished())

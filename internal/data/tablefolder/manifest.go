@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/volley-batch/volley/internal/data/destination"
 	"github.com/volley-batch/volley/internal/data/inventory"
@@ -29,6 +30,9 @@ type manifest struct {
 	Absent rowSets `json:"absent,omitempty"`
 	// Outdated are the rows that a run would have dropped if they had not been absent.
 	Outdated rowSets `json:"outdated,omitempty"`
+	// Former are the merged files that have left the table, by name, since a user may put one back. Their names do not
+	// tell their parts.
+	Former map[string]formerFile `json:"former,omitempty"`
 	// EncodedIndex is from encodeIndex.
 	EncodedIndex []byte `json:"index,omitempty"`
 
@@ -45,6 +49,13 @@ type manifestEntry struct {
 	Doubled rowSets `json:"doubled,omitempty"`
 	// IsForeign marks a user's own file, which only has the name of a part.
 	IsForeign bool `json:"foreign,omitempty"`
+}
+
+// formerFile is kept for AsideDays, and while some of its rows are absent.
+type formerFile struct {
+	manifestEntry
+	// LeftAt is in Unix milliseconds.
+	LeftAt int64 `json:"leftAt"`
 }
 
 // readManifest takes a damaged file for a missing one.
@@ -129,14 +140,30 @@ func (m *manifest) update(l *listing, runs []*run) {
 		}
 	}
 	if len(changed) > 0 {
-		m.enterChangedParts(changed, &before, runs)
+		m.enterChangedParts(m.enterReturnedFiles(changed, l, &before), &before, runs)
 		m.enterMergedParts(changed, m.findVanishedRows(l, &before, runs))
 	}
 	m.enterDoubledRows(l)
 	m.Absent = m.findVanishedRows(l, &before, nil)
 	m.Absent.union(before.Absent)
 	m.Absent.subtract(collectListedRows(m.Parts))
+	m.updateFormerFiles(&before, time.Now())
 	m.EncodedIndex = encodeIndex(slices.Concat(published, l.aside))
+}
+
+func (m *manifest) updateFormerFiles(before *manifest, now time.Time) {
+	m.Former = map[string]formerFile{}
+	maps.Copy(m.Former, before.Former)
+	for name, entry := range before.Parts {
+		if parseIDInName(name) >= firstMergedID {
+			m.Former[name] = formerFile{entry, now.UnixMilli()}
+		}
+	}
+	maps.DeleteFunc(m.Former, func(name string, f formerFile) bool {
+		_, isListed := m.Parts[name]
+		isOld := now.After(time.UnixMilli(f.LeftAt).AddDate(0, 0, AsideDays))
+		return isListed || (isOld && len(f.Rows.intersection(m.Absent))+len(f.Rows.intersection(m.Outdated)) == 0)
+	})
 }
 
 // enterFile takes a file as Volley has made it, and its name in the table.
@@ -167,6 +194,40 @@ func (m *manifest) outdateAbsentRows(ctx context.Context, o *Options, r replacem
 	m.Absent = staying.all
 	m.Outdated = missing.intersection(collectNamedRows(runs)) // rows without a run never stay anyway
 	return nil
+}
+
+// enterReturnedFiles takes the changed files that a user has put back after a merge or an absence, and returns the others.
+// Such a file stands for the rows that it had. If some have been dropped or changed since, it stands for none, and so leaves.
+func (m *manifest) enterReturnedFiles(changed []*partFile, l *listing, before *manifest) (others []*partFile) {
+	merged := l.listMergedRows()
+	free := collectRows(l.listPublished())
+	free.union(before.Absent)
+	free.union(before.Outdated)
+	for _, f := range listWhole(l.files) {
+		if f.hasMergedName() {
+			merged.union(before.Parts[f.name()].Rows)
+		}
+		free.subtract(before.Parts[f.name()].Rows)
+	}
+	for _, f := range changed {
+		_, isListed := before.Parts[f.name()]
+		former, isFormer := before.Former[f.name()]
+		entry := former.manifestEntry
+		switch member := merged[f.id]; {
+		case isListed, !isFormer && member == nil:
+			others = append(others, f)
+			continue
+		case !isFormer && f.whole.rows <= member.Len(): // else the part may have lost rows since
+			entry.Rows = rowSets{f.id: member}
+		}
+		if !free.covers(entry.Rows) {
+			entry = manifestEntry{}
+		}
+		free.subtract(entry.Rows)
+		entry.Checksum = f.checksum
+		m.Parts[f.name()] = entry
+	}
+	return others
 }
 
 // enterChangedParts lets each file stand for the rows that its part had.

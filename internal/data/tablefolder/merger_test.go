@@ -4,6 +4,8 @@ package tablefolder
 
 import (
 	"errors"
+	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -205,5 +207,139 @@ func TestRowsThatAChangedFileHasTooSurviveAKilledRewrite(t *testing.T) {
 		isDone = l.publish(j, steps)
 		l.publish(j, 1<<30)
 		l.wantRecords(records{1: 1, 2: 5, 4: 4})
+	}
+}
+
+// newLabWithMergedPart returns a table in one file, and the path and content of a file with the records 1 and 2 that
+// was merged into it. With isMerged, that was a merged file itself.
+func newLabWithMergedPart(t *testing.T, isMerged bool) (l *forgetfulLab, path string, content []byte) {
+	t.Helper()
+	l = newLabWithLargeParts(t)
+	l.run(records{1: 1, 2: 2}, true)
+	l.run(records{8: 8}, true)
+	if isMerged {
+		l.compact(1 << 30)
+	}
+	path = l.user.listParts()[0]
+	content = l.readFile(path)
+	l.run(records{4: 4}, true)
+	l.compact(1 << 30)
+	return l, path, content
+}
+
+//test:system
+func TestFileThatReturnsAfterAMergeDoublesNoRow(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		// meanwhile is added after the merge.
+		meanwhile                         records
+		isLate, isChanged, isOtherChanged bool
+		mayCompact, keepsTheUsersChange   bool
+	}{
+		"from a backup":                  {mayCompact: true},
+		"from a backup, outdated":        {meanwhile: records{2: 5}},
+		"from an old backup, outdated":   {meanwhile: records{2: 5}, isLate: true},
+		"saved back late, outdated":      {meanwhile: records{2: 5}, isLate: true, isChanged: true, mayCompact: true},
+		"saved back":                     {isChanged: true, keepsTheUsersChange: true},
+		"saved back after other records": {meanwhile: records{5: 5}, isChanged: true, keepsTheUsersChange: true},
+		"saved back, outdated":           {meanwhile: records{2: 5}, isChanged: true, mayCompact: true},
+		"saved back beside a change":     {isChanged: true, isOtherChanged: true, mayCompact: true},
+	} {
+		for _, isMerged := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", merged=", isMerged), func(t *testing.T) {
+				t.Parallel()
+				l, path, content := newLabWithMergedPart(t, isMerged)
+				all := records{1: 1, 2: 2, 4: 4, 7: 7, 8: 8}
+				if tt.meanwhile != nil {
+					l.run(tt.meanwhile, true)
+					l.compact(1 << 30)
+					maps.Copy(all, tt.meanwhile)
+				}
+				if tt.isLate {
+					l.user.waitAWeek()
+					l.run(records{4: 4}, true)
+				}
+				if tt.isOtherChanged {
+					l.user.correct(l.user.listParts()[0])
+				}
+				l.writeFile(path, content)
+				if tt.isChanged {
+					l.user.correct(path)
+				}
+				before := l.user.listParts()
+				_, err := Compact(t.Context(), l.to)
+				isRefused := errors.Is(err, ErrNotReady) && slices.Equal(before, l.user.listParts())
+				if isRefused == tt.mayCompact {
+					t.Errorf("Compact: %v", err)
+				}
+				for range 2 {
+					if j := l.run(records{7: 7}, true); len(j.opened.Foreign) > 0 {
+						t.Errorf("%v count as the user's own", j.opened.Foreign)
+					}
+					l.wantRecords(all)
+				}
+				if slices.Contains(l.user.listParts(), path) != tt.keepsTheUsersChange {
+					t.Errorf("the table has %v", l.user.listParts())
+				}
+				l.compact(1 << 30)
+				l.run(all, false)
+				l.wantRecords(all)
+				l.user.wantOwnFiles()
+			})
+		}
+	}
+}
+
+func TestMergedFileThatIsMovedAwayAndBack(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		leave, edit func(l *forgetfulLab, path string)
+		want        Compacted
+	}{
+		"as it was":           {leave: moveAway, want: Compacted{Before: 3, After: 1}},
+		"after a change":      {leave: func(l *forgetfulLab, path string) { l.user.correct(path) }, want: Compacted{Before: 3, After: 1}},
+		"with a small change": {leave: moveAway, edit: changeFirstByte, want: Compacted{Before: 3, After: 2}},
+		"with a correction":   {leave: moveAway, edit: func(l *forgetfulLab, path string) { l.user.correct(path) }, want: Compacted{Before: 3, After: 2, Changed: 1}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l := newLabWithLargeParts(t)
+			l.addDays(2)
+			l.wantCompacted(Compacted{Before: 2, After: 1})
+			path := l.user.listParts()[0]
+			content := l.readFile(path)
+			tt.leave(l, path)
+			l.run(records{4: 4}, true)
+			l.user.waitAWeek()
+			l.run(records{5: 5}, true)
+			l.writeFile(path, content)
+			if tt.edit != nil {
+				tt.edit(l, path)
+			}
+			if j := l.run(records{5: 5}, true); j.dropped > 0 {
+				t.Errorf("%d rows are dropped", j.dropped)
+			}
+			l.wantCompacted(tt.want)
+		})
+	}
+}
+
+func moveAway(l *forgetfulLab, path string) { l.must(os.Remove(path)) }
+
+// changeFirstByte makes a change that only the digest shows.
+func changeFirstByte(l *forgetfulLab, path string) {
+	content := l.readFile(path)
+	content[0]++
+	l.writeFile(path, content)
+}
+
+func TestFormerFilesAreForgotten(t *testing.T) {
+	t.Parallel()
+	l, _, _ := newLabWithMergedPart(t, true)
+	l.user.waitAWeek()
+	l.run(records{5: 5}, true)
+	m, err := readManifest(t.Context(), l.to)
+	if digests := l.user.listPaths(digestFolder, ""); err != nil || len(m.Former) > 0 || len(digests) != 2 {
+		t.Errorf("%v and %v are left: %v", m.Former, digests, err)
 	}
 }

@@ -152,7 +152,7 @@ func matchesDigest(ctx context.Context, to string, f *partFile) (bool, error) {
 
 // listUnneededDigests returns the paths of the digests that are for none of some files, and for no part that a user may
 // put back. The footers of files were read.
-func listUnneededDigests(ctx context.Context, to string, files []*partFile, mayReturn fileIndex) (paths []string, _ error) {
+func listUnneededDigests(ctx context.Context, to string, files []*partFile, mayReturn map[uint64]bool) (paths []string, _ error) {
 	needed := map[string]bool{}
 	for _, f := range listFilesOf(files) {
 		needed[digestPathOf(to, f)] = true
@@ -165,7 +165,7 @@ func listUnneededDigests(ctx context.Context, to string, files []*partFile, mayR
 			continue
 		}
 		part, _ := strconv.ParseUint(match[1], 10, 64)
-		if path := destination.Join(dir, e.Name); !needed[path] && len(mayReturn[part]) == 0 {
+		if path := destination.Join(dir, e.Name); !needed[path] && !mayReturn[part] {
 			paths = append(paths, path)
 		}
 	}

@@ -91,6 +91,14 @@ func parsePartFile(dir string, e destination.Entry, isPublished bool) *partFile 
 	return f
 }
 
+// parseIDInName returns 0 for any name but that of a published file.
+func parseIDInName(name string) uint64 {
+	if f := parsePartFile("", destination.Entry{Name: name}, true); f != nil {
+		return f.id
+	}
+	return 0
+}
+
 func (f *partFile) name() string { return path.Base(f.path) }
 
 // originalID is the id that its rows had in the table.

@@ -698,8 +698,14 @@ func (p *Publisher) removeOldDigests(ctx context.Context, parts []*tablePart, as
 		files = append(files, t.files...)
 	}
 	m := p.listing.manifest
-	mayReturn := slices.Concat(m.Absent.asFiles(), m.Outdated.asFiles(), m.listOriginals(p.whole.staying))
-	paths, err := listUnneededDigests(ctx, p.options.To, files, indexFiles(mayReturn))
+	mayReturn := map[uint64]bool{}
+	for _, f := range slices.Concat(m.Absent.asFiles(), m.Outdated.asFiles(), m.listOriginals(p.whole.staying), p.whole.staying) {
+		mayReturn[f.id] = true
+	}
+	for name := range m.Former {
+		mayReturn[parseIDInName(name)] = true
+	}
+	paths, err := listUnneededDigests(ctx, p.options.To, files, mayReturn)
 	if err != nil {
 		return err
 	}

@@ -176,8 +176,16 @@ func (u *tableUser) runWriter(source records) {
 	u.lab.passAllDrops()
 }
 
-// waitAWeek makes all that is set aside old.
+// waitAWeek makes all that is set aside old, and what the manifest knows of former files.
 func (u *tableUser) waitAWeek() {
+	m, err := readManifest(u.lab.Context(), u.lab.to)
+	u.lab.must(err)
+	for name, f := range m.Former {
+		m.Former[name] = formerFile{manifestEntry: f.manifestEntry}
+	}
+	if len(m.Former) > 0 {
+		u.lab.must(m.store(u.lab.Context(), u.lab.to, killAfter(1)))
+	}
 	longAgo := fmt.Sprint(time.Now().AddDate(0, 0, -AsideDays-1).UnixMilli())
 	for _, from := range u.listPaths(asideFolder, "") {
 		fields := strings.Split(path.Base(from), "-")
