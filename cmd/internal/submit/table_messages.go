@@ -94,7 +94,11 @@ func warnOfTable(spec *volleyv1.JobSpec, h *tablefolder.History) (warnings []*vo
 		return nil
 	}
 	to := spec.GetResults().GetTo()
-	if h.HasResurfacedRows {
+	if h.HasDoubledRows {
+		warnings = append(warnings, finding.TablePartsChanged.New(to, "the table has rows twice, since a part was both merged and changed outside Volley; "+
+			"this run sets the unchanged copies aside, unless it reuses them"))
+	}
+	if h.HasCopiedRows {
 		warnings = append(warnings, finding.TablePartsChanged.New(to, "the table has rows that a run had dropped, as after copying a newer table over an older one without deleting "+
 			"its parts; this run takes them out, unless they are of its own records"))
 	}

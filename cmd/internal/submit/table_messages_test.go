@@ -34,11 +34,15 @@ func TestWarningsOfKeptRows(t *testing.T) {
 	t.Parallel()
 	spec := &volleyv1.JobSpec{Space: &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: &volleyv1.Map{IndexColumn: "i"}}}}
 	for kind, history := range map[*finding.Kind]*tablefolder.History{
-		finding.TablePartsChanged:  {HasResurfacedRows: true},
+		finding.TablePartsChanged:  {HasCopiedRows: true},
 		finding.TableKeyAmbiguous:  {StayingRows: 1},
 		finding.TableMixesVersions: {OfOtherProgram: 1},
 		finding.TableMixesKeys:     {WithOtherKey: 1},
 	} {
 		findingtest.WantKind(t, kind, warnOfTable(spec, history)...)
+	}
+	findingtest.WantKind(t, finding.TablePartsChanged, warnOfTable(spec, &tablefolder.History{HasResurfacedRows: true, HasDoubledRows: true})...)
+	if warnings := warnOfTable(spec, &tablefolder.History{HasResurfacedRows: true}); len(warnings) > 0 {
+		t.Errorf("after an interrupted run: %v", warnings)
 	}
 }

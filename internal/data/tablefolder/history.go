@@ -22,6 +22,9 @@ type History struct {
 	HasRowsOfOtherSource bool
 	// HasResurfacedRows says that readers find rows twice, or rows that a run has dropped.
 	HasResurfacedRows bool
+	// These name its causes that a user should know of: a copy of dropped rows, and a changed part whose rows were merged.
+	// What an interrupted run has left in a merged file is neither.
+	HasCopiedRows, HasDoubledRows bool
 
 	// hasSameProgram: some run has had the program of the new job.
 	hasSameProgram bool
@@ -66,6 +69,8 @@ func readHistory(ctx context.Context, o *Options, l *listing, runs []*run, reusa
 	h.UnknownRows = collectRows(l.listPublished()).countRows() - known.countRows()
 	resurfaced := l.listResurfaced()
 	h.HasResurfacedRows = resurfaced.countRows() > 0
+	h.HasCopiedRows = l.listCopiedRows().countRows() > 0
+	h.HasDoubledRows = l.listDoubledInChanged().countRows() > 0
 	adds := o.Spec.GetResults().GetAdds()
 	if !adds && !hasUnmatchedRecords {
 		return h, nil

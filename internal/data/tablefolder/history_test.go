@@ -23,6 +23,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/data/destination"
 	"github.com/volley-batch/volley/internal/data/export"
 	"github.com/volley-batch/volley/internal/data/inventory"
 	"github.com/volley-batch/volley/internal/data/objstore/s3test"
@@ -57,7 +58,7 @@ type forgetfulLab struct {
 func newForgetfulLab(t *testing.T, to string) *forgetfulLab {
 	t.Helper()
 	l := &forgetfulLab{fakeMap: newFakeMap(t, to), clock: time.Now().Add(-time.Hour).UnixMilli(), blobs: map[string][]byte{}}
-	l.user = &tableUser{lab: l, written: map[string]bool{}}
+	l.user = &tableUser{lab: l, written: map[string]bool{}, restored: map[string]bool{}}
 	return l
 }
 
@@ -216,7 +217,7 @@ func (l *forgetfulLab) compact(steps int64) bool {
 
 // compactOrEdit does one or both, and returns what the table has then.
 func (l *forgetfulLab) compactOrEdit(rng *rand.Rand, table records) records {
-	switch rng.IntN(4) {
+	switch rng.IntN(6) {
 	case 0:
 		steps := int64(1)
 		for !l.compact(steps) {
@@ -224,6 +225,12 @@ func (l *forgetfulLab) compactOrEdit(rng *rand.Rand, table records) records {
 		}
 	case 1:
 		l.compact(3 + rng.Int64N(8))
+	case 2:
+		l.putBackAfterMerge(rng)
+		return table
+	case 3:
+		l.addWhileMergedFileIsAway(table)
+		return table
 	}
 	if !l.mayHaveDoubles {
 		l.user.editTable(rng, table)
@@ -238,6 +245,42 @@ func (l *forgetfulLab) compactOrEdit(rng *rand.Rand, table records) records {
 		maps.DeleteFunc(table, func(key, content uint64) bool { return content%3 > 0 && left[key] != content })
 	}
 	return table
+}
+
+// putBackAfterMerge does what a backup does.
+func (l *forgetfulLab) putBackAfterMerge(rng *rand.Rand) {
+	parts := l.user.listParts()
+	if len(parts) == 0 {
+		return
+	}
+	path := parts[rng.IntN(len(parts))]
+	content := l.readFile(path)
+	l.compact(1 << 30)
+	if slices.Contains(l.user.listParts(), path) {
+		return
+	}
+	l.writeFile(path, content)
+	l.user.restored[string(content)] = true
+	l.mayHaveDoubles = true
+	if rng.IntN(2) == 0 {
+		l.user.merge(path)
+	}
+}
+
+// addWhileMergedFileIsAway adds a record that no other source has, also to table.
+func (l *forgetfulLab) addWhileMergedFileIsAway(table records) {
+	l.compact(1 << 30)
+	files := l.listFiles()
+	i := slices.IndexFunc(files, func(f *partFile) bool { return f.isPublished && f.hasMergedName() })
+	if i < 0 {
+		return
+	}
+	content := l.readFile(files[i].path)
+	l.must(destination.Remove(l.Context(), files[i].path))
+	key := 100 + l.job
+	l.run(records{key: 1}, true)
+	table[key] = 1
+	l.writeFile(files[i].path, content)
 }
 
 func (l *forgetfulLab) run(source records, adds bool) *plannedJob {
@@ -334,6 +377,7 @@ func (l *forgetfulLab) runRandomHistory(seed uint64, jobs int) {
 		if rng.IntN(4) == 0 && !l.publish(j, rng.Int64N(24)) { // its coordinator is lost, and the user runs it again
 			published := l.user.withoutWholeFiles(l.readRecords(), source)
 			j = l.submit(source, adds)
+			l.wantNoBlameForMergedRows()
 			for _, key := range j.computed {
 				if content, ok := published[key]; ok && content == source[key] {
 					l.Fatalf("job %d has computed the record %d again after a kill", l.job, key)
@@ -366,9 +410,20 @@ func (l *forgetfulLab) runRandomHistory(seed uint64, jobs int) {
 	l.run(records{1: 1}, false)
 	l.user.wantOwnFiles()
 	for _, path := range l.listKeptFiles() {
-		if !l.user.written[string(l.readFile(path))] {
+		if content := string(l.readFile(path)); !l.user.written[content] && !l.user.restored[content] {
 			l.Fatalf("Volley keeps its own file %s for good", path)
 		}
+	}
+}
+
+// wantNoBlameForMergedRows comes after a kill.
+func (l *forgetfulLab) wantNoBlameForMergedRows() {
+	l.Helper()
+	found, err := scanTable(l.Context(), l.to, nil, new(schemaSet))
+	l.must(err)
+	l.must(found.readAsideFooters(l.Context(), nil, new(schemaSet)))
+	if blamed := found.listCopiedRows().intersection(found.listMergedRows()); len(blamed) > 0 {
+		l.Fatalf("job %d takes the rows %v for a user's copy", l.job, blamed)
 	}
 }
 
@@ -659,7 +714,7 @@ func TestNewerCopyOverAnOlderOne(t *testing.T) {
 	for path, content := range older {
 		l.writeFile(path, content)
 	}
-	if j := l.run(records{8: 8}, true); !j.history.HasResurfacedRows {
+	if j := l.run(records{8: 8}, true); !j.history.HasCopiedRows {
 		t.Error("nobody is told")
 	}
 	l.wantRecords(records{1: 1, 2: 5, 4: 4, 5: 5, 7: 8, 8: 8})

@@ -126,6 +126,14 @@ func (l *listing) listDroppedInTable() rowSets {
 	return found
 }
 
+// listCopiedRows is listDroppedInTable without the rows of runs that were killed before they had replaced a merged file.
+func (l *listing) listCopiedRows() rowSets {
+	unfinished := slices.DeleteFunc(slices.Clone(l.aside), func(f *partFile) bool { return f.aside.drop <= l.manifest.FinishedRun })
+	copied := l.listDroppedInTable()
+	copied.subtract(collectRowsByOrigin(unfinished).intersection(l.listMergedRows()))
+	return copied
+}
+
 // listDoubledInChanged returns the rows that are in two files because of a merge, one of which a user has changed.
 func (l *listing) listDoubledInChanged() rowSets {
 	doubled := rowSets{}

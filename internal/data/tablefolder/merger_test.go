@@ -343,3 +343,26 @@ func TestFormerFilesAreForgotten(t *testing.T) {
 		t.Errorf("%v and %v are left: %v", m.Former, digests, err)
 	}
 }
+
+//test:system
+func TestKilledRewriteOfAMergedFileBlamesNobody(t *testing.T) {
+	t.Parallel()
+	for name, next := range map[string]records{"again": {2: 5}, "undone": {2: 2}, "other records": {7: 7}} {
+		for steps, isDone := int64(1), false; !isDone; steps++ {
+			l, _, _ := newLabWithMergedPart(t, false)
+			isDone = l.publish(l.submit(records{2: 5}, true), steps)
+			if h := l.run(next, true).history; h.HasCopiedRows || h.HasDoubledRows {
+				t.Errorf("%s, after %d steps: %+v", name, steps, h)
+			}
+			all := l.readRecords()
+			if _, hasRecord := all[2]; len(all) < 4 || (!hasRecord && next[2] > 0) {
+				t.Errorf("%s, after %d steps: the table has %v", name, steps, all)
+			}
+			all[10] = 10
+			if j := l.run(records{10: 10}, true); j.history.HasResurfacedRows {
+				t.Errorf("%s, after %d steps: the run after the next finds dropped rows", name, steps)
+			}
+			l.wantRecords(all)
+		}
+	}
+}

@@ -204,7 +204,7 @@ func (p *Publisher) Finish(ctx context.Context) error {
 	if err := p.removeLeftovers(ctx, parts); err != nil {
 		return err
 	}
-	if err := inParallel(ctx, parts, func(t *tablePart) error { return p.shrinkAside(ctx, t) }); err != nil {
+	if err := inParallel(ctx, p.listing.aside, func(f *partFile) error { return p.shrinkAside(ctx, f) }); err != nil {
 		return err
 	}
 	if p.options.Compacts {
@@ -651,15 +651,18 @@ func (p *Publisher) removeLeftovers(ctx context.Context, parts []*tablePart) err
 	return p.removeFiles(ctx, append(leftovers, abandonedWrites(p.options.To)...))
 }
 
-// shrinkAside takes the rows that a part has got back out of the file that they were copied from.
-func (p *Publisher) shrinkAside(ctx context.Context, t *tablePart) error {
-	i := slices.IndexFunc(t.files, func(f *partFile) bool { return f.aside != nil && f.rows != nil })
-	if i < 0 || t.chosen == nil {
+// shrinkAside takes out of a file that was set aside the rows that the table has: those that were copied back, and
+// those that a killed run had yet to remove. The next run would take the latter for resurfaced, and drop them.
+func (p *Publisher) shrinkAside(ctx context.Context, f *partFile) error {
+	if f.aside == nil || f.rows == nil {
 		return nil
 	}
-	f := t.files[i]
 	left := f.rows.Clone()
-	left.Subtract(t.chosen.rows)
+	for _, id := range []uint64{f.id, f.aside.origin} {
+		if t := p.parts[id]; t != nil && t.chosen != nil {
+			left.Subtract(t.chosen.rows)
+		}
+	}
 	if left.Equal(f.rows) {
 		return nil
 	}

@@ -25,7 +25,9 @@ type tableUser struct {
 	lab *forgetfulLab
 	// written has the contents that the user has made, and not removed again.
 	written map[string]bool
-	edits   uint64
+	// restored has those that Volley has made and the user has put back. Their digests may be gone.
+	restored map[string]bool
+	edits    uint64
 }
 
 func (u *tableUser) listPaths(folder, suffix string) (paths []string) {
