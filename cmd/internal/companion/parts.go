@@ -5,6 +5,7 @@ package companion
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -104,6 +105,9 @@ func publisherOptions(ctx context.Context, c *client.Client, job string, d *voll
 	o.Adds = d.GetSpec().GetResults().GetAdds()
 	o.FolderID = d.GetSpec().GetResults().GetFolderId()
 	o.Compacts = d.GetSpec().GetResults().GetCompacts()
+	o.OnFailedMerge = func(err error) {
+		fmt.Fprintf(os.Stderr, "volley: %s has all its rows, but was not compacted: %v\n", o.To, err)
+	}
 	if o.Job, err = strconv.ParseUint(d.GetJob().GetId(), 10, 64); err != nil {
 		return o, err
 	}

@@ -3,12 +3,15 @@
 package tablefolder
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -364,5 +367,45 @@ func TestKilledRewriteOfAMergedFileBlamesNobody(t *testing.T) {
 			}
 			l.wantRecords(all)
 		}
+	}
+}
+
+//test:system
+func TestJobSucceedsWithoutItsMerge(t *testing.T) {
+	t.Parallel()
+	failures := 0
+	for step, hasFailed := int64(1), true; hasFailed; step++ {
+		l := newForgetfulLab(t, t.TempDir())
+		all := l.addDays(3)
+		all[4] = 1
+		l.compacts = true
+		j := l.submit(records{4: 1}, true)
+		var taken atomic.Int64
+		var told error
+		j.options.OnFailedMerge = func(err error) { told = err }
+		j.options.CheckLease = func(context.Context) error {
+			if len(l.user.listPaths("", ".parquet")) < 4 && taken.Load() == 0 { // the merge is the next to ask
+				return nil
+			}
+			if taken.Add(1) == step {
+				return syscall.ENOSPC
+			}
+			return nil
+		}
+		p := NewPublisher(j.options)
+		l.must(p.AddRows(j.message))
+		err := p.Finish(t.Context())
+		hasFailed = errors.Is(told, syscall.ENOSPC)
+		if hasFailed {
+			failures++
+			l.must(err)
+		}
+		l.wantRecords(all)
+		if staged := l.user.listPaths(stagingFolder, ""); len(staged) > 0 {
+			t.Errorf("%v are left", staged)
+		}
+	}
+	if failures < 7 { // staging, manifest, move, and four removals
+		t.Errorf("only %d steps of the merge may fail", failures)
 	}
 }

@@ -40,6 +40,8 @@ type PublisherOptions struct {
 	FolderID string
 	// Compacts is ResultTable.compacts.
 	Compacts bool
+	// OnFailedMerge, unless nil, is told why a table that is complete was not compacted.
+	OnFailedMerge func(error)
 	// Download writes a part that was stored like an output. The error for a lost one wraps fs.ErrNotExist.
 	Download func(ctx context.Context, digest []byte, w io.Writer) error
 	// MayStillPublish reports whether what the job with another number has staged may yet be needed.
@@ -209,7 +211,7 @@ func (p *Publisher) Finish(ctx context.Context) error {
 	}
 	if p.options.Compacts {
 		if err := (merger{p}).mergeSmallFiles(ctx, parts, afterJob); err != nil {
-			return err
+			return p.finishWithoutMerging(ctx, err)
 		}
 	}
 	if err := p.removeOldRecords(ctx, parts); err != nil {
@@ -219,6 +221,16 @@ func (p *Publisher) Finish(ctx context.Context) error {
 		return err
 	}
 	return p.checkTurn(ctx)
+}
+
+// finishWithoutMerging clears up after a failed merge as the next publisher would, and fails only if it cannot.
+func (p *Publisher) finishWithoutMerging(ctx context.Context, mergeErr error) error {
+	p.options.Compacts = false
+	err := p.Finish(ctx)
+	if err == nil && p.options.OnFailedMerge != nil {
+		p.options.OnFailedMerge(mergeErr)
+	}
+	return err
 }
 
 // syncTable makes the moves into the table durable.
