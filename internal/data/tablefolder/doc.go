@@ -96,6 +96,10 @@
 // A member that loses rows is copied out, to a staged file and one that is set aside. The same step as in a merge then
 // replaces the merged file by one with the other members. So one changed record rewrites up to 128 MiB.
 //
+// Only files with the same readers are merged, and what is made from them gets their mode and group (giveTo in access.go).
+// If no two parts begin with the same record, only neighbours are merged, which keeps the order of the rows. A job whose
+// merge fails ends as it would without one (finishWithoutMerging in publisher.go).
+//
 // # Files that a user has changed
 //
 // Volley deletes a file that has been in the table only if its record says that it made that content (mayDelete in

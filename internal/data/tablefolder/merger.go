@@ -41,38 +41,47 @@ type merge struct {
 
 // mergeSmallFiles comes after updateTable, when each part is in one published file.
 func (m merger) mergeSmallFiles(ctx context.Context, parts []*tablePart, rule mergeRule) error {
-	var chosen []*partFile
-	for _, t := range parts {
-		if t.chosen != nil && t.chosen.isPublished {
-			chosen = append(chosen, t.chosen)
-		}
-	}
-	small := slices.DeleteFunc(listFilesOf(chosen), func(f *partFile) bool { return !isSmall(f) })
-	if len(rule.groupFiles(small)) == 0 {
-		return nil
-	}
-	hasNoDigest, err := m.findFilesWithoutDigest(ctx, small)
+	planned, err := m.planMerges(ctx, parts, rule)
 	if err != nil {
 		return err
 	}
-	if rule.needsDigests {
-		small = slices.DeleteFunc(small, func(f *partFile) bool { return hasNoDigest[f] })
-	}
-	for groups := range slices.Chunk(rule.groupFiles(small), mergesAtOnce) {
+	for groups := range slices.Chunk(planned, mergesAtOnce) {
 		var merges []*merge
 		for _, files := range groups {
-			if files, err = m.dropChangedFiles(ctx, files, hasNoDigest); err != nil {
-				return err
-			}
-			if len(files) >= rule.minFiles {
-				merges = append(merges, &merge{old: files, parts: slices.SortedFunc(slices.Values(listPartsOf(files)), byFirstRecord)})
-			}
+			merges = append(merges, &merge{old: files, parts: slices.SortedFunc(slices.Values(listPartsOf(files)), byFirstRecord)})
 		}
 		if err := m.mergeUnlessChanged(ctx, merges); err != nil {
 			return fmt.Errorf("merge small parts: %w", err)
 		}
 	}
 	return nil
+}
+
+// planMerges looks closer only at the files that it would merge otherwise.
+func (m merger) planMerges(ctx context.Context, parts []*tablePart, rule mergeRule) ([][]*partFile, error) {
+	var chosen []*partFile
+	for _, t := range parts {
+		if t.chosen != nil && t.chosen.isPublished {
+			chosen = append(chosen, t.chosen)
+		}
+	}
+	all := slices.Concat(listFilesOf(chosen), m.publisher.whole.staying)
+	small := slices.DeleteFunc(listFilesOf(chosen), func(f *partFile) bool { return !isSmall(f) })
+	if len(rule.groupFiles(all, small)) == 0 {
+		return nil, nil
+	}
+	hasNoDigest, err := m.findFilesWithoutDigest(ctx, small)
+	if err != nil {
+		return nil, err
+	}
+	if rule.needsDigests {
+		small = slices.DeleteFunc(small, func(f *partFile) bool { return hasNoDigest[f] })
+	}
+	for _, f := range small {
+		f.access = readAccess(f.path)
+	}
+	unchanged, err := m.dropChangedFiles(ctx, slices.Concat(rule.groupFiles(all, small)...), hasNoDigest)
+	return rule.groupFiles(all, unchanged), err
 }
 
 // findFilesWithoutDigest returns those that need one.
@@ -191,7 +200,7 @@ func (m merger) stageMerge(ctx context.Context, step *merge, schema *parquetpart
 	for _, f := range step.old {
 		generation = max(generation, f.generation+1)
 	}
-	if err := m.publisher.stageFile(ctx, t, func(w io.Writer) error {
+	if err := m.publisher.stageFile(ctx, t, readAccess(step.old[0].path), func(w io.Writer) error {
 		return writeMergedFile(ctx, parquetpart.NewMerger(w, schema, generation), step)
 	}); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -43,18 +44,42 @@ func TestWhichFilesAreMerged(t *testing.T) {
 		"up to so many bytes":      {onRequest, slices.Repeat([]int64{30 * mib}, 9), []int{4, 4}},
 		"up to so many row groups": {onRequest, slices.Repeat([]int64{1}, 600), []int{500, 100}},
 	} {
-		var files []*partFile
-		for n, size := range tt.sizes {
-			files = append(files, &partFile{id: uint64(n), size: size, schema: parquetpart.IntegerColumn("n")})
-		}
-		var got []int
-		for _, group := range tt.rule.groupFiles(files) {
-			got = append(got, len(group))
-		}
-		if diff := cmp.Diff(tt.want, got); diff != "" {
+		if diff := cmp.Diff(tt.want, countGrouped(tt.rule, tt.sizes, 0)); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}
+}
+
+func TestOnlyNeighboursAreMergedInAnOrderedTable(t *testing.T) {
+	t.Parallel()
+	const mib = 1 << 20
+	for name, tt := range map[string]struct {
+		rule  mergeRule
+		sizes []int64
+		want  []int
+	}{
+		"a larger one is between":  {afterJob, []int64{1, 1, 2 * mib, 1, 1}, nil},
+		"a larger one waits":       {afterJob, []int64{2 * mib, 1, 1, 1, 1}, []int{4}},
+		"smaller ones come along":  {afterJob, []int64{mib, 1, mib, 1, mib, 1, mib, 5 * mib}, []int{7}},
+		"each side of a large one": {onRequest, []int64{1, 20 * mib, 40 * mib, 1, 1, 1, 40 * mib, 1}, []int{2, 3}},
+		"up to so many bytes":      {onRequest, slices.Repeat([]int64{30 * mib}, 9), []int{4, 4}},
+	} {
+		if diff := cmp.Diff(tt.want, countGrouped(tt.rule, tt.sizes, 100)); diff != "" {
+			t.Errorf("%s: %s", name, diff)
+		}
+	}
+}
+
+// countGrouped returns the number of files in each merge. Their first records are step apart.
+func countGrouped(rule mergeRule, sizes []int64, step uint64) (counts []int) {
+	var files []*partFile
+	for n, size := range sizes {
+		files = append(files, &partFile{id: uint64(n), firstRecord: uint64(n) * step, size: size, schema: parquetpart.IntegerColumn("n")})
+	}
+	for _, group := range rule.groupFiles(files, slices.DeleteFunc(slices.Clone(files), func(f *partFile) bool { return !isSmall(f) })) {
+		counts = append(counts, len(group))
+	}
+	return counts
 }
 
 func TestJobsKeepTheirTableCompact(t *testing.T) {
@@ -348,29 +373,6 @@ func TestFormerFilesAreForgotten(t *testing.T) {
 }
 
 //test:system
-func TestKilledRewriteOfAMergedFileBlamesNobody(t *testing.T) {
-	t.Parallel()
-	for name, next := range map[string]records{"again": {2: 5}, "undone": {2: 2}, "other records": {7: 7}} {
-		for steps, isDone := int64(1), false; !isDone; steps++ {
-			l, _, _ := newLabWithMergedPart(t, false)
-			isDone = l.publish(l.submit(records{2: 5}, true), steps)
-			if h := l.run(next, true).history; h.HasCopiedRows || h.HasDoubledRows {
-				t.Errorf("%s, after %d steps: %+v", name, steps, h)
-			}
-			all := l.readRecords()
-			if _, hasRecord := all[2]; len(all) < 4 || (!hasRecord && next[2] > 0) {
-				t.Errorf("%s, after %d steps: the table has %v", name, steps, all)
-			}
-			all[10] = 10
-			if j := l.run(records{10: 10}, true); j.history.HasResurfacedRows {
-				t.Errorf("%s, after %d steps: the run after the next finds dropped rows", name, steps)
-			}
-			l.wantRecords(all)
-		}
-	}
-}
-
-//test:system
 func TestJobSucceedsWithoutItsMerge(t *testing.T) {
 	t.Parallel()
 	failures := 0
@@ -407,5 +409,83 @@ func TestJobSucceedsWithoutItsMerge(t *testing.T) {
 	}
 	if failures < 7 { // staging, manifest, move, and four removals
 		t.Errorf("only %d steps of the merge may fail", failures)
+	}
+}
+
+//test:system
+func TestKilledRewriteOfAMergedFileBlamesNobody(t *testing.T) {
+	t.Parallel()
+	for name, next := range map[string]records{"again": {2: 5}, "undone": {2: 2}, "other records": {7: 7}} {
+		for steps, isDone := int64(1), false; !isDone; steps++ {
+			l, _, _ := newLabWithMergedPart(t, false)
+			isDone = l.publish(l.submit(records{2: 5}, true), steps)
+			if h := l.run(next, true).history; h.HasCopiedRows || h.HasDoubledRows {
+				t.Errorf("%s, after %d steps: %+v", name, steps, h)
+			}
+			all := l.readRecords()
+			if _, hasRecord := all[2]; len(all) < 4 || (!hasRecord && next[2] > 0) {
+				t.Errorf("%s, after %d steps: the table has %v", name, steps, all)
+			}
+			all[10] = 10
+			if j := l.run(records{10: 10}, true); j.history.HasResurfacedRows {
+				t.Errorf("%s, after %d steps: the run after the next finds dropped rows", name, steps)
+			}
+			l.wantRecords(all)
+		}
+	}
+}
+
+func TestMergeKeepsWhoMayRead(t *testing.T) {
+	t.Parallel()
+	l := newForgetfulLab(t, t.TempDir())
+	l.run(records{1: 1, 2: 2}, true)
+	for key := range uint64(3) {
+		l.run(records{4 + key: 1}, true)
+	}
+	modes := []fs.FileMode{0o660, 0o660, 0o600, 0o600}
+	group := findOtherGroup()
+	for n, path := range l.user.listParts() {
+		l.must(errors.Join(os.Chmod(path, modes[n]), os.Chown(path, -1, group)))
+	}
+	l.wantCompacted(Compacted{Before: 4, After: 2})
+	l.run(records{2: 3, 5: 3}, true)
+	for _, path := range slices.Concat(l.user.listParts(), l.user.listPaths(asideFolder, "")) {
+		info, err := os.Stat(path)
+		l.must(err)
+		want := modes[l.user.readRows(path)[0].Version-2] // the first job is 2
+		if got := int(info.Sys().(*syscall.Stat_t).Gid); info.Mode() != want || (want == 0o660 && got != group) {
+			t.Errorf("%s has %v and the group %d, want %v and %d", path, info.Mode(), got, want, group)
+		}
+	}
+}
+
+// findOtherGroup returns one that this process may give to files, and if it can, not the one that they get anyway.
+func findOtherGroup() int {
+	if os.Geteuid() == 0 {
+		return 12345
+	}
+	groups, _ := os.Getgroups()
+	return append(slices.DeleteFunc(groups, func(g int) bool { return g == os.Getegid() }), os.Getegid())[0]
+}
+
+func TestMergeKeepsTheOrderOfRows(t *testing.T) {
+	t.Parallel()
+	for name, edit := range map[string]func(l *forgetfulLab, path string){
+		"a changed part": func(l *forgetfulLab, path string) { l.user.correct(path) },
+		"a small change": changeFirstByte,
+		"another mode":   func(l *forgetfulLab, path string) { l.must(os.Chmod(path, 0o400)) },
+	} {
+		l := newLabWithLargeParts(t)
+		source := records{}
+		for key := range uint64(20) {
+			source[key] = 1
+		}
+		l.run(source, false)
+		before := l.user.listParts()
+		edit(l, before[2])
+		_, err := Compact(t.Context(), l.to)
+		if after := l.user.listPaths("", ".parquet"); err != nil || len(after) != 3 || after[1] != before[2] {
+			t.Errorf("%s: %v became %v: %v", name, before, after, err)
+		}
 	}
 }

@@ -70,8 +70,11 @@ func (h *partHasher) store(ctx context.Context, to string, part uint64) error {
 }
 
 // writeWithDigest stores the digest of a part before its file appears. For rows that are set aside, id is their origin.
-func writeWithDigest(ctx context.Context, to, path string, id uint64, write func(io.Writer) error, checkTurn func(context.Context) error) error {
+func writeWithDigest(ctx context.Context, to, path string, id uint64, access fileAccess, write func(io.Writer) error, checkTurn func(context.Context) error) error {
 	return destination.Write(ctx, path, destination.Options{}, func(w io.Writer) error {
+		if err := access.giveTo(w); err != nil {
+			return err
+		}
 		hasher := newPartHasher()
 		if err := write(io.MultiWriter(w, hasher)); err != nil {
 			return err

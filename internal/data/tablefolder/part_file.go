@@ -56,6 +56,8 @@ type partFile struct {
 	generation uint64
 	// held is set while many members are read from a merged file.
 	held *OpenPart
+	// access is read only for a merge.
+	access fileAccess
 
 	// These are read from the file. rows are numbered as the task wrote them; nil: it is whole or damaged, or was not read yet.
 	rows *sharding.Set

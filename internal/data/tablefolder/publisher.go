@@ -395,7 +395,7 @@ func (p *Publisher) findChangedParts(ctx context.Context) ([]*tablePart, error) 
 		case t.missingRows() == 0:
 			return nil
 		case len(t.digest) > 0:
-			err = p.stageFile(ctx, t, func(w io.Writer) error { return p.options.Download(ctx, t.digest, w) })
+			err = p.stageFile(ctx, t, fileAccess{}, func(w io.Writer) error { return p.options.Download(ctx, t.digest, w) })
 		default: // by its name, since a file server's listing may be old
 			err = p.readStagedFile(ctx, t)
 		}
@@ -494,7 +494,7 @@ func (p *Publisher) settleFiles(ctx context.Context, t *tablePart) error {
 		return p.fileKeeper.copyLists(ctx, t.chosen)
 	}
 	return p.fileKeeper.unpack(ctx, t.chosen, &t.wanted, func(part io.Reader) error {
-		return p.stageFile(ctx, t, func(w io.Writer) error {
+		return p.stageFile(ctx, t, fileAccess{}, func(w io.Writer) error {
 			_, err := io.Copy(w, part)
 			return err
 		})
@@ -504,7 +504,7 @@ func (p *Publisher) settleFiles(ctx context.Context, t *tablePart) error {
 func (p *Publisher) rewritePart(ctx context.Context, t *tablePart, schema *parquetpart.Schema) error {
 	old := t.chosen
 	keep := old.positionsOf(&t.wanted)
-	err := p.stageFile(ctx, t, func(w io.Writer) error { return old.copyRows(ctx, w, &t.wanted, schema) })
+	err := p.stageFile(ctx, t, readAccessOfMember(old), func(w io.Writer) error { return old.copyRows(ctx, w, &t.wanted, schema) })
 	if err == nil && (t.chosen.positionsOf(&t.wanted).Len() != keep.Len() || t.hasExtraRows()) {
 		err = errors.New("the new file has other rows")
 	}
@@ -515,18 +515,18 @@ func (p *Publisher) rewritePart(ctx context.Context, t *tablePart, schema *parqu
 }
 
 // stageFile writes and chooses a new file for a part.
-func (p *Publisher) stageFile(ctx context.Context, t *tablePart, write func(io.Writer) error) error {
-	if err := p.writePart(ctx, StagedPath(p.options.To, p.options.Job, t.id), t.id, write); err != nil {
+func (p *Publisher) stageFile(ctx context.Context, t *tablePart, access fileAccess, write func(io.Writer) error) error {
+	if err := p.writePart(ctx, StagedPath(p.options.To, p.options.Job, t.id), t.id, access, write); err != nil {
 		return err
 	}
 	return p.readStagedFile(ctx, t)
 }
 
 // writePart is writeWithDigest, for a few files at a time.
-func (p *Publisher) writePart(ctx context.Context, path string, id uint64, write func(io.Writer) error) error {
+func (p *Publisher) writePart(ctx context.Context, path string, id uint64, access fileAccess, write func(io.Writer) error) error {
 	p.writes <- struct{}{}
 	defer func() { <-p.writes }()
-	return writeWithDigest(ctx, p.options.To, path, id, write, p.checkTurn)
+	return writeWithDigest(ctx, p.options.To, path, id, access, write, p.checkTurn)
 }
 
 // readStagedFile adds and chooses the file that this job has staged for a part.
@@ -580,7 +580,7 @@ func (p *Publisher) copyAside(ctx context.Context, f *partFile, dropped *shardin
 		return nil
 	}
 	aside := p.remover().noteFor(f, dropped.Len()).pathFor(p.options.To, nil)
-	if err := p.writePart(ctx, aside, f.id, func(w io.Writer) error { return f.copyRows(ctx, w, dropped, nil) }); err != nil {
+	if err := p.writePart(ctx, aside, f.id, readAccessOfMember(f), func(w io.Writer) error { return f.copyRows(ctx, w, dropped, nil) }); err != nil {
 		return fmt.Errorf("set rows of %s aside: %w", f.path, err)
 	}
 	return nil
@@ -630,7 +630,7 @@ func (p *Publisher) publishEmptyPart(ctx context.Context) error {
 		Index int64 `parquet:"index"`
 	}
 	t := p.markChanged(0) // no receipt names rows of this id, so the next job removes it
-	if err := p.stageFile(ctx, t, func(w io.Writer) error { return parquet.NewWriter(w, parquet.SchemaOf(row{})).Close() }); err != nil {
+	if err := p.stageFile(ctx, t, fileAccess{}, func(w io.Writer) error { return parquet.NewWriter(w, parquet.SchemaOf(row{})).Close() }); err != nil {
 		return err
 	}
 	return p.moveIntoTable(ctx, t)
@@ -681,7 +681,7 @@ func (p *Publisher) shrinkAside(ctx context.Context, f *partFile) error {
 	note := *f.aside
 	note.rows = left.Len()
 	if !left.Empty() {
-		if err := p.writePart(ctx, note.pathFor(p.options.To, nil), note.origin, func(w io.Writer) error { return f.copyRows(ctx, w, left, nil) }); err != nil {
+		if err := p.writePart(ctx, note.pathFor(p.options.To, nil), note.origin, fileAccess{}, func(w io.Writer) error { return f.copyRows(ctx, w, left, nil) }); err != nil {
 			return err
 		}
 	}

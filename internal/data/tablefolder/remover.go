@@ -97,7 +97,7 @@ func (r remover) setFileAside(ctx context.Context, f *partFile) error {
 	defer f.release()
 	for _, m := range f.members {
 		path := r.noteFor(m, m.countRows()).pathFor(r.options.To, nil)
-		if err := writeWithDigest(ctx, r.options.To, path, m.id, func(w io.Writer) error { return m.copyRows(ctx, w, m.rows, nil) }, r.checkTurn); err != nil {
+		if err := writeWithDigest(ctx, r.options.To, path, m.id, readAccessOfMember(m), func(w io.Writer) error { return m.copyRows(ctx, w, m.rows, nil) }, r.checkTurn); err != nil {
 			return err
 		}
 	}
