@@ -29,6 +29,7 @@
 //	_volley/aside/….NAME.kept        a dropped file that Volley may not delete
 //	_volley/digests/ID-TAIL.xxh64    the digest of a part above 16 KiB, from the worker or publisher that has made it
 //	_volley/files/ID-TIME.list       the files that belong to a part's rows, and when their job was submitted
+//	_volley/files/RANDOM.bundle      copies of small lists, up to 2 MiB
 //	_volley/manifest.json            the rows that each file had at the last look, and the index
 //
 // The coordinator's receipts say which rows belong to the table, and each file says which it has: a part that was
@@ -78,7 +79,8 @@
 // part is gone, unless it shows that a file of another part was replaced. The files themselves are never deleted.
 //
 // Both checks read all lists, and sort 29 bytes for each file in a temporary file (pathSorter in path_sorter.go). A submit
-// also asks the file system for each local file, and lists the prefixes in S3.
+// also asks the file system for each local file, and lists the prefixes in S3. The lists come from bundles, with one
+// request for about 100,000 files (updateBundles in list_folder.go).
 //
 // # Merged files
 //

@@ -21,9 +21,9 @@ import (
 
 // fileAudit compares the file lists of a table with each other. It is for one call.
 type fileAudit struct {
+	*listFolder
 	to      string
 	folders rowfiles.Folders
-	lists   []fileList
 	// held are the rows that count, by the part of their list.
 	held   rowSets
 	sorter pathSorter
@@ -35,14 +35,14 @@ type fileAudit struct {
 }
 
 func newFileAudit(ctx context.Context, o *Options, held rowSets) (*fileAudit, error) {
-	lists, err := listFileLists(ctx, o.To)
-	return &fileAudit{to: o.To, folders: o.FileFolders, lists: lists, held: held, lost: rowSets{}}, err
+	lists, err := openListFolder(ctx, o.To)
+	return &fileAudit{to: o.To, folders: o.FileFolders, listFolder: lists, held: held, lost: rowSets{}}, err
 }
 
 // findLostRows returns the held rows whose files are gone, or have been replaced by those of other rows.
 func (a *fileAudit) findLostRows(ctx context.Context) (rowSets, error) {
 	defer a.sorter.close()
-	if err := a.readLists(ctx, a.checkPresence); err != nil {
+	if err := a.collectClaims(ctx, a.checkPresence); err != nil {
 		return nil, err
 	}
 	if err := a.listObjects(ctx); err != nil {
@@ -96,30 +96,20 @@ func (a *fileAudit) checkPresence(f rowfiles.File, c *fileClaim) error {
 	return nil
 }
 
-// readLists calls checkHeld concurrently, for the files of held rows.
-func (a *fileAudit) readLists(ctx context.Context, checkHeld func(rowfiles.File, *fileClaim) error) error {
-	positions := make([]uint32, len(a.lists))
-	for i := range positions {
-		positions[i] = uint32(i)
-	}
-	return inParallel(ctx, positions, func(position uint32) error {
+// collectClaims calls checkHeld concurrently, for the files of held rows.
+func (a *fileAudit) collectClaims(ctx context.Context, checkHeld func(rowfiles.File, *fileClaim) error) error {
+	return a.readLists(ctx, func(position int, encoded []byte) error {
 		list := a.lists[position]
-		files, err := list.read(ctx, a.to)
+		files, err := rowfiles.DecodeList(encoded) // a damaged one has none
 		held := a.held[list.part]
-		if errors.Is(err, rowfiles.ErrDamaged) && held != nil {
+		if err != nil && held != nil {
 			a.mu.Lock()
 			defer a.mu.Unlock()
 			a.lost.ofPart(list.part).Union(held)
 		}
-		if errors.Is(err, rowfiles.ErrDamaged) {
-			return nil
-		}
-		if err != nil {
-			return ignoreMissing(err) // a publisher has removed it
-		}
 		claims := make([]fileClaim, len(files))
 		for i, f := range files {
-			claims[i] = fileClaim{path: a.hashPath(f.Path), content: f.Hash, list: position, row: uint32(f.Row), size: uint32(f.Size)}
+			claims[i] = fileClaim{path: a.hashPath(f.Path), content: f.Hash, list: uint32(position), row: uint32(f.Row), size: uint32(f.Size)}
 			if held == nil || !held.ContainsRange(f.Row, 1) {
 				continue
 			}
@@ -193,7 +183,7 @@ type fileVerdict struct {
 // judgeTable takes the parts that the folder has in any form, or may get back. The held rows are those of the table.
 func (a *fileAudit) judgeTable(ctx context.Context, hasPart map[uint64]bool) (v fileVerdict, _ error) {
 	defer a.sorter.close()
-	if err := a.readLists(ctx, func(rowfiles.File, *fileClaim) error { return nil }); err != nil {
+	if err := a.collectClaims(ctx, func(rowfiles.File, *fileClaim) error { return nil }); err != nil {
 		return v, err
 	}
 	hasReplaced := make([]bool, len(a.lists))

@@ -9,6 +9,11 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,6 +23,8 @@ import (
 	"github.com/volley-batch/volley/internal/data/destination"
 	"github.com/volley-batch/volley/internal/data/objstore/s3test"
 	"github.com/volley-batch/volley/internal/data/rowfiles"
+	"github.com/volley-batch/volley/internal/testing/foreigntest"
+	"github.com/volley-batch/volley/internal/testing/longtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -101,8 +108,8 @@ func (m fakeFileMap) wantContent(name, want string) {
 
 func (m fakeFileMap) wantLists(want int) {
 	m.Helper()
-	if lists, err := listFileLists(m.Context(), m.to); err != nil || len(lists) != want {
-		m.Fatalf("the lists are %v, want %d: %v", lists, want, err)
+	if found, err := openListFolder(m.Context(), m.to); err != nil || len(found.lists) != want {
+		m.Fatalf("the lists are %v, want %d: %v", found.lists, want, err)
 	}
 }
 
@@ -233,5 +240,117 @@ func TestPathSorterGroupsWhatItHasSpilled(t *testing.T) {
 	})
 	if err != nil || groups != paths || s.spill == nil {
 		t.Error(groups, err)
+	}
+}
+
+// countRequests starts an S3 server with the bucket lab, and returns how many requests it has had.
+func countRequests(t *testing.T) *atomic.Int64 {
+	t.Helper()
+	server := s3test.Start(t)
+	server.Bucket("lab")
+	server.Setenv()
+	target, err := url.Parse(server.Endpoint())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var requests atomic.Int64
+	proxy := httputil.NewSingleHostReverseProxy(target)
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		requests.Add(1)
+		proxy.ServeHTTP(w, r)
+	}))
+	t.Cleanup(front.Close)
+	t.Setenv("AWS_ENDPOINT_URL_S3", front.URL)
+	return &requests
+}
+
+// addParts runs a job that adds so many parts, each with one row and its file.
+func (m fakeFileMap) addParts(count int) {
+	m.job++
+	_, err := Open(m.Context(), m.fileOptions().Options)
+	m.must(err)
+	for range count {
+		record := uint64(len(m.receipts))
+		m.runTask(false, map[uint64]string{record: fmt.Sprint(record, "=1")})
+	}
+	m.must(m.finishFiles())
+}
+
+//test:system
+func TestRequestsDoNotGrowWithTheFilesOfRows(t *testing.T) {
+	requests := countRequests(t)
+	m := fakeFileMap{newFakeMap(t, "s3://lab/table"), "s3://lab/thumbs"}
+	var costs []int64
+	for _, parts := range []int{10, longtest.Size(30, 1500)} {
+		m.addParts(parts)
+		m.addParts(0) // the index learns the versions of the new parts
+		requests.Store(0)
+		m.addParts(1)
+		costs = append(costs, requests.Load())
+		t.Logf("%d requests to add a part to %d", requests.Load(), len(m.receipts)-1)
+	}
+	if listings := int64(len(m.receipts) / 100); costs[1] > costs[0]+listings {
+		t.Errorf("the requests grow: %v", costs)
+	}
+}
+
+// countUnbundled returns how many lists a run would read one by one.
+func (m fakeFileMap) countUnbundled() (count int, bundles []string) {
+	d, err := openListFolder(m.Context(), m.to)
+	m.must(err)
+	m.must(d.readLists(m.Context(), func(int, []byte) error { return nil }))
+	return len(slices.DeleteFunc(d.foundIn, func(bundle string) bool { return bundle != "" })), d.bundles
+}
+
+func TestBundlesOfListsOnlySpareReads(t *testing.T) {
+	t.Parallel()
+	m := newFakeFileMap(t)
+	foreigntest.Plant(t, filepath.Join(m.to, fileListFolder), "mine.bundle")
+	wantBundles := func(want int) []string {
+		t.Helper()
+		m.waitForVersions()
+		m.addParts(0)
+		unbundled, bundles := m.countUnbundled()
+		if unbundled > 0 || len(bundles) != want {
+			t.Fatalf("%d lists are not in %v", unbundled, bundles)
+		}
+		return bundles
+	}
+	m.addParts(maxUnbundled + 1)
+	bundles := wantBundles(1)
+	m.must(destination.Remove(t.Context(), m.folder+"/1"))
+	m.wantLost(1)
+	m.writeFile(bundles[0], m.readFile(bundles[0])[:40])
+	m.wantLost(1)
+	wantBundles(1)
+	m.writeFile(fileList{3, 1002}.pathIn(m.to), []byte("damaged"))
+	m.wantLost(1, 2)
+
+	clear(m.receipts)
+	m.addParts(0)
+	m.must(os.RemoveAll(filepath.Join(m.to, asideFolder)))
+	wantBundles(0)
+}
+
+func TestFullBundlesOfListsStay(t *testing.T) {
+	t.Parallel()
+	m := newFakeFileMap(t)
+	const perBundle = maxListBundleBytes / maxSmallFileBytes
+	var before []string
+	for round := range uint64(3) {
+		for n := range uint64(perBundle + 1) {
+			m.writeFile(fileList{100*round + n, 1}.pathIn(m.to), make([]byte, maxSmallFileBytes))
+		}
+		m.waitForVersions()
+		d, err := openListFolder(t.Context(), m.to)
+		m.must(err)
+		m.must(d.readLists(t.Context(), func(int, []byte) error { return nil }))
+		m.must(d.updateBundles(t.Context(), nil, killAfter(1<<30)))
+		unbundled, bundles := m.countUnbundled()
+		kept := slices.DeleteFunc(before, func(bundle string) bool { return !slices.Contains(bundles, bundle) })
+		if unbundled > 0 || len(bundles) != int(round)+2 || len(kept) != int(round) {
+			t.Fatalf("round %d: %d lists are not in %v, of which %v are old", round, unbundled, bundles, kept)
+		}
+		before = bundles
 	}
 }

@@ -5,6 +5,7 @@ package tablefolder
 import (
 	"context"
 	"io"
+	"maps"
 	"slices"
 	"sync"
 
@@ -45,12 +46,12 @@ func (k *fileKeeper) findEarlierLists(ctx context.Context, part uint64) ([]fileL
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.earlier == nil {
-		lists, err := listFileLists(ctx, k.options.To)
+		found, err := openListFolder(ctx, k.options.To)
 		if err != nil {
 			return nil, err
 		}
 		k.earlier = map[uint64][]fileList{}
-		for _, list := range lists {
+		for _, list := range found.lists {
 			k.earlier[list.part] = append(k.earlier[list.part], list)
 		}
 	}
@@ -122,15 +123,21 @@ func (k *fileKeeper) finish(ctx context.Context, parts []*tablePart, l *listing)
 	if err != nil {
 		return err
 	}
-	if err := inParallel(ctx, verdict.unneeded, func(list fileList) error {
-		if list.submittedAt > k.submittedAt { // its part may be on the way
-			return nil
+	isRemoved := map[fileList]bool{}
+	for _, list := range verdict.unneeded {
+		if list.submittedAt <= k.submittedAt { // else its part may be on the way
+			isRemoved[list] = true
 		}
+	}
+	if err := inParallel(ctx, slices.Collect(maps.Keys(isRemoved)), func(list fileList) error {
 		if err := k.checkTurn(ctx); err != nil {
 			return err
 		}
 		return destination.Remove(ctx, list.pathIn(k.options.To))
 	}); err != nil {
+		return err
+	}
+	if err := audit.updateBundles(ctx, isRemoved, k.checkTurn); err != nil {
 		return err
 	}
 	return verdict.clash

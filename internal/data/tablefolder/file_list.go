@@ -49,19 +49,6 @@ func (l fileList) write(ctx context.Context, to string, files []rowfiles.File) e
 	})
 }
 
-func listFileLists(ctx context.Context, to string) (lists []fileList, _ error) {
-	entries, err := destination.List(ctx, destination.Join(to, fileListFolder))
-	for _, e := range entries {
-		if match := fileListName.FindStringSubmatch(e.Name); match != nil {
-			var l fileList
-			l.part, _ = strconv.ParseUint(match[1], 10, 64)
-			l.submittedAt, _ = strconv.ParseInt(match[2], 10, 64)
-			lists = append(lists, l)
-		}
-	}
-	return lists, err
-}
-
 // timeOfSubmit returns the time in the id of a folder, or 0. Unlike that of the job, workers know it too.
 func timeOfSubmit(folderID string) int64 {
 	digits, _, _ := strings.Cut(folderID, "-")

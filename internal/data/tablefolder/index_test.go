@@ -16,7 +16,7 @@ import (
 
 // waitForVersions returns when the files of the table are old enough to be recognised by a listing.
 func (m *fakeMap) waitForVersions() {
-	for _, folder := range []string{"", asideFolder, runFolder} {
+	for _, folder := range []string{"", asideFolder, runFolder, fileListFolder} {
 		waittest.Until(m.TB, "the files to have versions", func() bool {
 			entries, err := destination.List(m.Context(), destination.Join(m.to, folder))
 			m.must(err)

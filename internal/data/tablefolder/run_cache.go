@@ -55,11 +55,13 @@ type bundleContents struct {
 	files   map[string]string
 }
 
-// listedFile is a run file or a piece.
+// listedFile is a run file, a piece or a file list.
 type listedFile struct {
 	path, version string
 	size          int64
 }
+
+func (f listedFile) mayBeBundled() bool { return f.version != "" && f.size <= maxSmallFileBytes }
 
 // isWorthKeeping is false for a damaged piece, which a job may mend.
 func (f listedFile) isWorthKeeping(content []byte) bool {
@@ -116,7 +118,16 @@ func (c *RunCache) setBundle(to string, b bundleContents) {
 	c.bundles[to] = b
 }
 
-// loadBundle takes a listing of the runs' folder. A bundle that is damaged or cannot be read has no files.
+// readBundle returns the files by name. A bundle that is damaged or cannot be read has none.
+func readBundle(ctx context.Context, where string) (byName map[string]cachedFile) {
+	content, _ := readFile(ctx, where)
+	if gob.NewDecoder(bytes.NewReader(decompress(content))).Decode(&byName) != nil {
+		return nil
+	}
+	return byName
+}
+
+// loadBundle takes a listing of the runs' folder.
 func (c *RunCache) loadBundle(ctx context.Context, to string, entries []destination.Entry) {
 	i := slices.IndexFunc(entries, func(e destination.Entry) bool { return e.Name == bundleName })
 	if i < 0 {
@@ -126,13 +137,8 @@ func (c *RunCache) loadBundle(ctx context.Context, to string, entries []destinat
 	if version := entries[i].Version; version != "" && version == c.bundleOf(to).version {
 		return
 	}
-	content, _ := readFile(ctx, bundlePath(to))
-	var byName map[string]cachedFile
-	if gob.NewDecoder(bytes.NewReader(decompress(content))).Decode(&byName) != nil {
-		clear(byName)
-	}
 	b := bundleContents{version: entries[i].Version, files: map[string]string{}}
-	for name, f := range byName {
+	for name, f := range readBundle(ctx, bundlePath(to)) {
 		folder := runFolder
 		if f.Version == pieceVersion {
 			folder = identityFolder
@@ -160,7 +166,7 @@ func (c *RunCache) updateBundle(ctx context.Context, to string, files []listedFi
 		return nil
 	}
 	if len(files) > maxUnbundled {
-		return c.writeBundle(ctx, to, files, checkTurn)
+		return c.writeBundle(ctx, bundlePath(to), files, checkTurn)
 	}
 	if err := checkTurn(ctx); err != nil {
 		return err
@@ -172,7 +178,7 @@ func (c *RunCache) updateBundle(ctx context.Context, to string, files []listedFi
 func chooseBundled(files []listedFile) (chosen []listedFile) {
 	total := int64(0)
 	for _, f := range files {
-		if f.version != "" && f.size <= maxSmallFileBytes && total+f.size <= maxBundleBytes {
+		if f.mayBeBundled() && total+f.size <= maxBundleBytes {
 			total += f.size
 			chosen = append(chosen, f)
 		}
@@ -180,7 +186,7 @@ func chooseBundled(files []listedFile) (chosen []listedFile) {
 	return chosen
 }
 
-func (c *RunCache) writeBundle(ctx context.Context, to string, files []listedFile, checkTurn func(context.Context) error) error {
+func (c *RunCache) writeBundle(ctx context.Context, where string, files []listedFile, checkTurn func(context.Context) error) error {
 	var mu sync.Mutex
 	byName := map[string]cachedFile{}
 	if err := inParallel(ctx, files, func(f listedFile) error {
@@ -202,5 +208,5 @@ func (c *RunCache) writeBundle(ctx context.Context, to string, files []listedFil
 	if err := checkTurn(ctx); err != nil {
 		return err
 	}
-	return writeFile(ctx, bundlePath(to), compress(content.Bytes()))
+	return writeFile(ctx, where, compress(content.Bytes()))
 }
