@@ -57,8 +57,9 @@
 //
 // A submit pairs its records with those of each run (readHistory in history.go), and the coordinator decides which runs
 // count. A job that adds keeps the rows of all records whose keys it does not have (findStayingRows in key_set.go).
-// That reads the keys of the whole table, and holds 8 bytes for each of its own records. Each job that adds leaves a run,
-// so their small files are copied into one bundle (updateBundle in run_cache.go). Like the index, it only spares requests.
+// That reads the keys of the whole table, 32 pieces at a time, and holds 8 bytes for each of its own records. Each job that
+// adds leaves a run, so their small files are copied into one bundle (updateBundle in run_cache.go). Like the index, it only
+// spares requests.
 //
 // Rows that leave the table become a file of their own, with a new id, so that no two files of a part are ever joined. A later
 // run or [Restore] moves that file back. splitExpired in aside.go says for how long it is kept.

@@ -9,8 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"iter"
 	"slices"
+	"sync"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/destination"
@@ -40,19 +40,16 @@ func listPieces(data *volleyv1.DataSet) [][]*volleyv1.IdentityPiece {
 	return slices.DeleteFunc(all, func(pieces []*volleyv1.IdentityPiece) bool { return len(pieces) == 0 })
 }
 
-// eachPiece yields the pieces of such lists, each with the number of its first record.
-func eachPiece(lists [][]*volleyv1.IdentityPiece) iter.Seq2[uint64, *volleyv1.IdentityPiece] {
-	return func(yield func(uint64, *volleyv1.IdentityPiece) bool) {
-		for _, pieces := range lists {
-			first := uint64(0)
-			for _, p := range pieces {
-				if !yield(first, p) {
-					return
-				}
-				first += uint64(p.GetRecords())
-			}
+// listSpans returns the records of each piece of such lists, in the order of slices.Concat.
+func listSpans(lists ...[]*volleyv1.IdentityPiece) (spans []sharding.Run) {
+	for _, pieces := range lists {
+		first := uint64(0)
+		for _, p := range pieces {
+			spans = append(spans, sharding.Run{First: first, Count: uint64(p.GetRecords())})
+			first += uint64(p.GetRecords())
 		}
 	}
+	return spans
 }
 
 func countRecords(pieces []*volleyv1.IdentityPiece) (records uint64) {
@@ -93,6 +90,43 @@ func readPiece(ctx context.Context, o *Options, p *volleyv1.IdentityPiece, isSto
 		return nil, fmt.Errorf("%s is damaged: %w", identityPath(o.To, p), fs.ErrNotExist)
 	}
 	return ids, nil
+}
+
+// maxReadAheadBytes bounds the pieces that a pieceReader holds.
+const maxReadAheadBytes = 16 << 20
+
+// pieceReader is readPiece for pieces that are asked for in order. It reads the next ones at the same time.
+type pieceReader struct {
+	options  *Options
+	pieces   []*volleyv1.IdentityPiece
+	isStored bool
+	// mayBeNeeded takes a position in pieces.
+	mayBeNeeded func(n int) bool
+	ahead       map[int]*readAhead
+}
+
+type readAhead struct {
+	ids []uint64
+	err error
+}
+
+func (r *pieceReader) read(ctx context.Context, n int) ([]uint64, error) {
+	if r.ahead[n] == nil {
+		r.ahead = map[int]*readAhead{}
+		var reading sync.WaitGroup
+		size := int64(0)
+		for next := n; next < len(r.pieces) && len(r.ahead) < filesAtOnce && size < maxReadAheadBytes; next++ {
+			if next > n && !r.mayBeNeeded(next) {
+				continue
+			}
+			got := new(readAhead)
+			r.ahead[next] = got
+			size += dataset.PieceBytes(r.pieces[next])
+			reading.Go(func() { got.ids, got.err = readPiece(ctx, r.options, r.pieces[next], r.isStored) })
+		}
+		reading.Wait()
+	}
+	return r.ahead[n].ids, r.ahead[n].err
 }
 
 // storeIdentities copies the pieces of a data set that the folder lacks.
@@ -137,10 +171,12 @@ func matchRecords(ctx context.Context, o *Options, r *run, now *volleyv1.DataSet
 	}
 	offer := func(pieces []*volleyv1.IdentityPiece, isStored bool) sharding.Candidates {
 		c := sharding.Candidates{Free: sharding.NewBitmap(countRecords(pieces)).Complement()}
-		c.Read = func(n int) ([]uint64, error) { return readPiece(ctx, o, pieces[n], isStored) }
 		for _, p := range pieces {
 			c.Pieces = append(c.Pieces, sharding.Piece{Key: string(p.GetDigest()), Records: p.GetRecords()})
 		}
+		spans := listSpans(pieces)
+		reader := pieceReader{options: o, pieces: pieces, isStored: isStored, mayBeNeeded: func(n int) bool { return c.Free.Count(spans[n]) > 0 }}
+		c.Read = func(n int) ([]uint64, error) { return reader.read(ctx, n) }
 		return c
 	}
 	return numbers, sharding.Match(offer(from, true), offer(to, false), numbers.Add)

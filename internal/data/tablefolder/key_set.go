@@ -42,17 +42,19 @@ func (s *keySet) findRecords(ctx context.Context, r *run) (*sharding.Bitmap, err
 	}
 	isTrial := s.spec.GetResults().GetIsTrial()
 	isOurs := map[string]bool{} // by digest: the pieces whose records all count
-	for _, p := range eachPiece(ours) {
+	for _, p := range slices.Concat(ours...) {
 		isOurs[string(p.GetDigest())] = s.only == nil && !isTrial
 	}
 	replaced := map[uint64]int{} // by key, for a trial
 	found := sharding.NewBitmap(dataOf(r.spec).GetRecords())
-	for first, p := range eachPiece(theirs) {
-		if isOurs[string(p.GetDigest())] { // after a few edits, most are
-			found.Add(sharding.Run{First: first, Count: uint64(p.GetRecords())})
+	reader := pieceReader{options: s.options, pieces: slices.Concat(theirs...), isStored: true}
+	reader.mayBeNeeded = func(n int) bool { return !isOurs[string(reader.pieces[n].GetDigest())] }
+	for piece, span := range listSpans(theirs...) {
+		if !reader.mayBeNeeded(piece) { // after a few edits, most are ours
+			found.Add(span)
 			continue
 		}
-		ids, err := readPiece(ctx, s.options, p, true)
+		ids, err := reader.read(ctx, piece)
 		if err == nil && *sorted == nil {
 			*sorted, err = s.readSorted(ctx, ours)
 		}
@@ -65,7 +67,7 @@ func (s *keySet) findRecords(ctx context.Context, r *run) (*sharding.Bitmap, err
 			if at >= len(*sorted) || (*sorted)[at] != id {
 				continue
 			}
-			found.Add(sharding.Run{First: first + uint64(n), Count: 1})
+			found.Add(sharding.Run{First: span.First + uint64(n), Count: 1})
 			if isTrial {
 				replaced[id]++
 			}
@@ -77,13 +79,14 @@ func (s *keySet) findRecords(ctx context.Context, r *run) (*sharding.Bitmap, err
 // readSorted returns what some of the set's lists have for the records that count.
 func (s *keySet) readSorted(ctx context.Context, lists [][]*volleyv1.IdentityPiece) ([]uint64, error) {
 	all := []uint64{}
-	for first, p := range eachPiece(lists) {
-		ids, err := readPiece(ctx, s.options, p, true)
+	reader := pieceReader{options: s.options, pieces: slices.Concat(lists...), isStored: true, mayBeNeeded: func(int) bool { return true }}
+	for piece, span := range listSpans(lists...) {
+		ids, err := reader.read(ctx, piece)
 		if err != nil {
 			return nil, err
 		}
 		for n, id := range ids {
-			if s.only == nil || s.only.Contains(first+uint64(n)) {
+			if s.only == nil || s.only.Contains(span.First+uint64(n)) {
 				all = append(all, id)
 			}
 		}
