@@ -95,6 +95,11 @@ var stories = []story{
 		0 run map.yaml --set name=NAME --set results.to=table-NAME
 		0 results NAME -o csv => cherry`},
 	{jobs: 1, lines: `
+		0 run parts.yaml --set name=NAME --set results.to=parts-NAME
+		0 table compact parts-NAME => now has 1
+		0 table show parts-NAME
+		0 results NAME -o csv => hen`},
+	{jobs: 1, lines: `
 		0 run saving.yaml --set name=NAME
 		0 checkpoint ls NAME
 		0 checkpoint get NAME saved-NAME`},
@@ -135,6 +140,7 @@ var sharedFolderFiles = map[string]string{
 	"endless.yaml": "run: exec sleep 3600\n",
 	"yearly.yaml":  "schedule: {every: 300d}\nrun: 'true'\n",
 	"map.yaml":     "map: {over: fruit.csv}\nresults: {format: jsonl}\nrun: echo '{\"ok\":1}' > results.json\n",
+	"parts.yaml":   "map: {over: 'in/*.bin'}\nresults: {writer: tasks}\nrun: cat {path} > $VOLLEY_PART\n",
 	"saving.yaml":  "checkpoint: {}\nrun: date > $VOLLEY_CHECKPOINT_DIR/state\n",
 	"flow.yaml":    "steps:\n  check: {after: event.go, run: exit 1}\n  ship: {after: check, run: echo shipped}\n",
 }
@@ -234,6 +240,7 @@ func TestCommandsShareAFolder(t *testing.T) {
 		f.write(name, text+"resources: {cpu: 0.1}\n")
 	}
 	f.write("fruit.csv", "fruit\napple\nbanana\ncherry\n")
+	writeWordFiles(t, f.dir, "fox", "hen")
 	f.tell(story{lines: "0 run quick.yaml"}, "first") // most commands need a .volley
 	defer endBackgroundProcess(t, f)
 
