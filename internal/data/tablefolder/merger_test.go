@@ -376,7 +376,8 @@ func TestFormerFilesAreForgotten(t *testing.T) {
 func TestJobSucceedsWithoutItsMerge(t *testing.T) {
 	t.Parallel()
 	failures := 0
-	for step, hasFailed := int64(1), true; hasFailed; step++ {
+	hasFailed := true
+	for step := int64(1); hasFailed; step++ {
 		l := newForgetfulLab(t, t.TempDir())
 		all := l.addDays(3)
 		all[4] = 1
@@ -416,7 +417,8 @@ func TestJobSucceedsWithoutItsMerge(t *testing.T) {
 func TestKilledRewriteOfAMergedFileBlamesNobody(t *testing.T) {
 	t.Parallel()
 	for name, next := range map[string]records{"again": {2: 5}, "undone": {2: 2}, "other records": {7: 7}} {
-		for steps, isDone := int64(1), false; !isDone; steps++ {
+		isDone := false
+		for steps := int64(1); !isDone; steps++ {
 			l, _, _ := newLabWithMergedPart(t, false)
 			isDone = l.publish(l.submit(records{2: 5}, true), steps)
 			if h := l.run(next, true).history; h.HasCopiedRows || h.HasDoubledRows {
