@@ -141,7 +141,7 @@ func (m *manifest) update(l *listing, runs []*run) {
 	}
 	if len(changed) > 0 {
 		m.enterChangedParts(m.enterReturnedFiles(changed, l, &before), &before, runs)
-		m.enterMergedParts(changed, m.findVanishedRows(l, &before, runs))
+		m.enterMergedParts(changed, m.findVanishedRows(l, &before, runs), collectDoubledRows(before.Parts))
 	}
 	m.enterDoubledRows(l)
 	m.Absent = m.findVanishedRows(l, &before, nil)
@@ -269,17 +269,19 @@ func (m *manifest) findVanishedRows(l *listing, before *manifest, runs []*run) r
 	vanished.union(collectListedRows(before.Parts))
 	vanished.subtract(collectRows(l.listInTable()))
 	vanished.subtract(collectListedRows(m.Parts))
-	vanished.subtract(collectListedRows(m.Aside))
+	dropped := collectListedRows(m.Aside)
+	dropped.subtract(collectDoubledRows(before.Parts)) // only their other copy was set aside
+	vanished.subtract(dropped)
 	return vanished
 }
 
 // enterMergedParts lets each file that has grown stand for the vanished rows too, since it may have them now.
-func (m *manifest) enterMergedParts(changed []*partFile, vanished rowSets) {
+func (m *manifest) enterMergedParts(changed []*partFile, vanished, doubled rowSets) {
 	for _, f := range changed {
 		if entry := m.Parts[f.name()]; len(vanished) > 0 && f.whole.rows > entry.Rows.countRows() {
 			merged := entry.Rows.clone()
 			merged.union(vanished)
-			m.Parts[f.name()] = manifestEntry{Checksum: f.checksum, Rows: merged}
+			m.Parts[f.name()] = manifestEntry{Checksum: f.checksum, Rows: merged, Doubled: merged.intersection(doubled)}
 		}
 	}
 }
@@ -296,6 +298,14 @@ func collectListedRows(entries map[string]manifestEntry) rowSets {
 	all := rowSets{}
 	for _, entry := range entries {
 		all.union(entry.Rows)
+	}
+	return all
+}
+
+func collectDoubledRows(entries map[string]manifestEntry) rowSets {
+	all := rowSets{}
+	for _, entry := range entries {
+		all.union(entry.Doubled)
 	}
 	return all
 }

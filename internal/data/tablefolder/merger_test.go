@@ -491,3 +491,19 @@ func TestMergeKeepsTheOrderOfRows(t *testing.T) {
 		}
 	}
 }
+
+func TestUserMergesAPartThatWasSavedBack(t *testing.T) {
+	t.Parallel()
+	l, path, content := newLabWithMergedPart(t, false)
+	l.writeFile(path, content)
+	l.user.correct(path)
+	for _, key := range []uint64{5, 7} { // each time into the new part, which comes before the merged file
+		before := l.user.listParts()
+		l.run(records{key: key}, true)
+		into := slices.DeleteFunc(l.user.listParts(), func(part string) bool { return slices.Contains(before, part) })[0]
+		l.user.merge(into, path)
+		path = into
+	}
+	l.run(records{1: 4}, true)
+	l.wantRecords(records{1: 4, 4: 4, 8: 8})
+}
