@@ -4,8 +4,6 @@ package remote
 
 import (
 	"context"
-	"io"
-	"net/http"
 	"strings"
 
 	"github.com/aws/smithy-go/middleware"
@@ -30,22 +28,7 @@ func addOddDateRemover(stack *middleware.Stack) error {
 		}), middleware.After)
 }
 
-// addListedDateRemover is an option for ListObjectsV2. It removes such dates from the entries. It must be followed by
-// s3store.RequireWholeListing, which reads and closes the body.
-func addListedDateRemover(stack *middleware.Stack) error {
-	return stack.Deserialize.Add(middleware.DeserializeMiddlewareFunc("RemoveOddListedDates",
-		func(ctx context.Context, in middleware.DeserializeInput, next middleware.DeserializeHandler) (middleware.DeserializeOutput, middleware.Metadata, error) {
-			out, metadata, err := next.HandleDeserialize(ctx, in)
-			answer, ok := out.RawResponse.(*smithyhttp.Response)
-			if err != nil || !ok || answer.StatusCode != http.StatusOK {
-				return out, metadata, err
-			}
-			page, err := io.ReadAll(answer.Body)
-			answer.Body = io.NopCloser(strings.NewReader(withoutOddDates(string(page))))
-			return out, metadata, err
-		}), middleware.After)
-}
-
+// withoutOddDates removes such dates from the entries of a listing.
 func withoutOddDates(page string) string {
 	if strings.Contains(page, "<!") { // in a comment or CDATA, a tag is none
 		return page

@@ -79,7 +79,7 @@ func TestIncompletePageIsListedAgain(t *testing.T) {
 			return answer
 		})
 		want := []string{`"a+b%2Bc.jpg" "\"tag-2\"" 10 2026-01-02 03:04:05 +0000 UTC`, "next: more"}
-		if diff := cmp.Diff(want, describePage(t, api, s3.WithAPIOptions(addListedDateRemover), s3store.RequireWholeListing)); diff != "" {
+		if diff := cmp.Diff(want, describePage(t, api, s3.WithAPIOptions(addPageReader), s3store.RequireWholeListing)); diff != "" {
 			t.Errorf("%s:\n%s", name, diff)
 		}
 	}

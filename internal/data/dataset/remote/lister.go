@@ -122,7 +122,7 @@ func (l lister) getPage(ctx context.Context, startAfter, token string) (listPage
 	where := "list " + root + prefix
 	var out *s3.ListObjectsV2Output
 	list := func(api *s3.Client, inRegion func(*s3.Options)) (err error) {
-		out, err = api.ListObjectsV2(ctx, in, inRegion, s3.WithAPIOptions(addListedDateRemover), s3store.RequireWholeListing)
+		out, err = api.ListObjectsV2(ctx, in, inRegion, s3.WithAPIOptions(addPageReader), s3store.RequireWholeListing)
 		return err
 	}
 	err := l.client.callToFind(ctx, where, l.bucket, list)

@@ -16,9 +16,9 @@ import (
 const (
 	// maxRanges is how many ranges of keys are listed at once.
 	maxRanges = 32
-	// pagesPerRange is how many pages must have come for each of them. A range wastes most of its last page, which
-	// would double the requests of a short listing.
-	pagesPerRange = 4
+	// serialPages come one after the other, and each further one makes room for another range. A range wastes most of
+	// its last page, which would multiply the requests of a short listing.
+	serialPages = 2
 	// splitsPerPage bounds the ranges that are split off after one page.
 	splitsPerPage = 3
 )
@@ -118,7 +118,7 @@ func (r *rangeLister) deliver(ctx context.Context, span Span, through string, is
 		r.running--
 		return through, r.yieldErr
 	}
-	room := min(r.pages/pagesPerRange, maxRanges) - r.running
+	room := min(r.pages-serialPages, maxRanges) - r.running
 	for _, bound := range chooseBounds(len(r.lister.prefix), span, through, min(room, splitsPerPage)) {
 		end := through
 		r.running++
