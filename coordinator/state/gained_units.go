@@ -162,7 +162,7 @@ func addUnits(lc *jobLifecycle, op *journalv1.AddUnits) (Result, error) {
 	return Result{Count: added.Count}, nil
 }
 
-// readUnit gives the samples of an unread shard their numbers, unless an earlier attempt has.
+// readUnit gives the records of an unread shard their numbers, unless an earlier attempt has.
 func readUnit(lc *jobLifecycle, op *journalv1.ReadUnit) (Result, error) {
 	j := lc.jobs.byID[op.GetJob()]
 	if j == nil || j.records == nil {

@@ -6,6 +6,8 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -24,7 +26,32 @@ type TaskFindings struct {
 
 // FindingsOfTasks reads the records of all tasks, unless no attempt has a remark. isKept is as in CurrentRemarks.
 func FindingsOfTasks(j *Job, isKept bool) TaskFindings {
-	return collectFindings(j, groupTasksWithRemarks(j), isKept)
+	all := collectFindings(j, groupTasksWithRemarks(j), isKept)
+	all.Current = finding.Append(all.Current, nameFurtherDamagedShards(j, all.Current))
+	return all
+}
+
+// nameFurtherDamagedShards returns a finding for those that only stubs stand for, and takes their count from the
+// others. It returns nil if there are none.
+func nameFurtherDamagedShards(j *Job, found []*volleyv1.Finding) *volleyv1.Finding {
+	isNamed := map[string]bool{}
+	for _, f := range found {
+		if finding.DamagedFile.Is(f) {
+			isNamed[f.GetSubject()] = true
+			f.Omitted = 0
+		}
+	}
+	var names []string
+	for _, u := range GainedUnits(j) {
+		if u.GetError() != "" && !isNamed[u.GetName()] {
+			names = append(names, u.GetName())
+		}
+	}
+	if len(names) == 0 || len(isNamed) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	return finding.DamagedFile.New("", "these cannot be read either: "+strings.Join(names, ", "), "count", strconv.Itoa(len(names)))
 }
 
 // FindingsOfTask is FindingsOfTasks for task i alone.
