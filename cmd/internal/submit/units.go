@@ -16,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/tablefolder"
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/sys/clock"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -26,6 +27,8 @@ const (
 	// A call adds up to rangesPerCall units. It waits for them at most for rangeDelay, and one unit more.
 	rangesPerCall = 16
 	rangeDelay    = 250 * time.Millisecond
+	// listingPause leaves the CPUs to the start of the first tasks, whose records last for much longer.
+	listingPause = time.Second
 	// So many tasks of a job without `concurrency` are taken to run at once.
 	slotsOfMachine = 8
 	slotsOfCluster = 64
@@ -101,6 +104,9 @@ func publishLastJob(ctx context.Context, t tableOpener, spec *volleyv1.JobSpec) 
 
 // AddRanges gives a submitted job the rest of its source while that is being listed, and returns when it has all.
 func AddRanges(ctx context.Context, c *client.Client, j *Job) error {
+	if err := clock.Sleep(ctx, listingPause); err != nil {
+		return err
+	}
 	for added := uint64(0); ; {
 		req := &volleyv1.AddUnitsRequest{JobId: j.Response.GetJobId(), AddedBefore: added}
 		var blobs []client.Blob
