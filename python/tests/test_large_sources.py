@@ -143,7 +143,8 @@ def test_each_shard_is_read_once(project):
 def test_tasks_read_their_columns_of_parquet_once(project):
     project.ending = "parquet"
     project.add_shards(12)
-    project.put_shard("104.parquet", project.shards["104.parquet"], raw=b"")
+    for name in "102.parquet", "103.parquet", "104.parquet":  # one of these is read to learn about the column
+        project.put_shard(name, project.shards[name], raw=b"")
     unused = random.Random(1).randbytes(1 << 20)
     project.put_shard("105.parquet", {f"large{n}": bytes([n]) * (1 << 20) for n in range(4)}, raw=[unused + bytes([n]) for n in range(4)])
     columns = ["__key__", "jpg"]
@@ -156,6 +157,10 @@ def test_tasks_read_their_columns_of_parquet_once(project):
     assert len(project.run(columns=columns)) == 5
     assert project.bucket.bytes_read["113.parquet"] and not project.bucket.bytes_read["105.parquet"]
     project.check_table()
+
+    project.bucket.refused = {"101.parquet", "113.parquet"}
+    assert project.run(columns=columns) == []
+    project.bucket.refused.clear()
 
     project.put_shard("107.parquet", project.shards["107.parquet"] | {"wrong": b"bad"})
     assert len(set(project.run(factor=2, columns=columns, errors="skip"))) == 66
@@ -173,6 +178,13 @@ def test_all_batches_of_parquet_have_all_columns_and_partitions(project):
     table = pd.read_parquet("output").sort_values("day")
     assert set(table["members"]) == {"__key__ jpg raw note day"}
     assert list(table["day"]) == list(range(8)) and list(table["note"].dropna()) == ["late"]
+
+
+def test_rule_against_repeated_keys_sees_all_shards(project):
+    project.add_shards(8)
+    project.put_shard("107.tar", {"103-0": b"again"})
+    project.run(status=1, key="__key__", warnings={"key-not-unique": "error"})
+    assert "key-not-unique" in project.errors and project.list_calls() == []
 
 
 def test_local_shards_are_left_to_the_tasks(project):
@@ -252,6 +264,16 @@ def test_damaged_shards_fail_alone(project):
     del project.shards["106.tar"], project.bucket.objects["106.tar"]
     assert len(project.run(errors="skip", edition=2027)) == 10
     assert "104.tar" in project.errors
+    project.check_table()
+
+
+def test_all_damaged_shards_are_named(project):
+    project.add_shards(6)
+    names = [f"{n}-cut.tar" for n in range(200, 240)]
+    for name in names:
+        project.bucket.put(name, to_tar({"a.jpg": bytes(2000)})[:1700])
+    project.run(errors="skip", edition=2027)
+    assert [name for name in names if name not in project.errors] == []
     project.check_table()
 
 

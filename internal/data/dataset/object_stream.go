@@ -120,18 +120,26 @@ func (s *objectStream) joinSpans() (objects []remote.Object) {
 	return objects
 }
 
-// nextSpan returns each span of the listing once, without litter, and then io.EOF.
-func (s *objectStream) nextSpan(dir string) (span remote.Span, err error) {
-	if len(s.spans) > 0 {
-		span = s.spans[0]
-		s.spans = slices.Delete(s.spans, 0, 1)
-	} else if span, err = s.stream.Next(); err != nil {
-		return span, err
+// takeListedSpans returns those from before the pause, without litter.
+func (s *objectStream) takeListedSpans(dir string) (spans []remote.Span) {
+	for _, span := range s.spans {
+		spans = append(spans, s.dropLitter(span, dir))
 	}
+	s.spans = nil
+	return spans
+}
+
+// nextSpan lists on. It returns each further span once, without litter, and then io.EOF.
+func (s *objectStream) nextSpan(dir string) (remote.Span, error) {
+	span, err := s.stream.Next()
+	return s.dropLitter(span, dir), err
+}
+
+func (s *objectStream) dropLitter(span remote.Span, dir string) remote.Span {
 	if !asksForLitter(dir, s.pattern) {
 		span.Objects = slices.DeleteFunc(span.Objects, func(o remote.Object) bool { return litter.IsIn(o.Key) })
 	}
-	return span, nil
+	return span
 }
 
 // close accepts nil.

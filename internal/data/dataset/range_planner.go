@@ -10,8 +10,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -19,6 +21,9 @@ import (
 // maxAwaitedPieces bounds the keys of a table that a listing looks for: those of some trials, or of a small folder.
 // To find more, it would hardly be shorter than a complete one.
 const maxAwaitedPieces = 4
+
+// maxRelistedObjects is about as many as an exact plan can have.
+const maxRelistedObjects = 1 << 23
 
 // rangePlanner is the part of a unitPlanner for loose objects.
 type rangePlanner struct {
@@ -33,6 +38,9 @@ type rangePlanner struct {
 	ranges   []*volleyv1.Unit
 	objects  uint64
 	isListed bool
+	// cutKeys are hashes of the keys of the first maxRelistedObjects that were cut: see listAgain.
+	cutKeys     []uint64
+	hasRelisted bool
 	// checksKinds says that the endings of the objects have decided the format.
 	checksKinds bool
 	firstKey    string
@@ -55,13 +63,17 @@ func newRangePlanner(b *builder, store *unitStore) (*rangePlanner, error) {
 // drops before it starts, and it drops those of objects that are gone only after a complete listing.
 func (p *rangePlanner) plan(ctx context.Context, adds bool, o UnitOptions) (*unitPlan, error) {
 	awaited, isKnown := p.readKeysOfTable(ctx, adds, o.Table)
+	for _, span := range p.stream.takeListedSpans(p.source.at.dir) { // more than enough for the first tasks
+		p.cutter.addSpan(span)
+	}
 	for checked := 0; !p.isListed; {
 		for ; checked < len(p.ranges) && len(awaited) > 0; checked++ {
 			if err := p.visitKeys(ctx, p.ranges[checked].GetKeys(), o.Table, func(key uint64) { delete(awaited, key) }); err != nil {
 				return nil, err
 			}
 		}
-		if isKnown && len(awaited) == 0 && len(p.ranges) > 0 {
+		hasAllRows := isKnown && len(awaited) == 0
+		if hasAllRows && len(p.ranges) > 0 && len(p.cutter.complete) == 0 {
 			break
 		}
 		if err := p.addRange(ctx); err != nil {
@@ -137,9 +149,12 @@ func (p *rangePlanner) nextRange(ctx context.Context) (*BuiltUnit, error) {
 	defer context.AfterFunc(ctx, p.stream.close)()
 	for len(p.cutter.complete) == 0 {
 		span, err := p.stream.nextSpan(p.source.at.dir)
-		if errors.Is(err, io.EOF) {
+		if errors.Is(err, io.EOF) || p.hasRelisted {
 			p.isListed = true
-			return nil, err
+			return nil, io.EOF
+		}
+		if errors.Is(err, remote.ErrNoRanges) && p.objects <= maxRelistedObjects {
+			span, err = p.listAgain(ctx)
 		}
 		if err != nil {
 			return nil, cmp.Or(context.Cause(ctx), overError(p.source.m.GetOver(), "%v", err))
@@ -152,7 +167,26 @@ func (p *rangePlanner) nextRange(ctx context.Context) (*BuiltUnit, error) {
 		return nil, err
 	}
 	p.objects += uint64(len(files))
+	if p.objects <= maxRelistedObjects {
+		for _, f := range files {
+			p.cutKeys = append(p.cutKeys, xxhash.Sum64String(f.name))
+		}
+	}
 	return p.source.buildRange(ctx, files)
+}
+
+// listAgain is for a server that turns out to list in an order of its own, as gateways to file systems do. It starts a
+// new cutter, and returns all objects that no range has yet.
+func (p *rangePlanner) listAgain(ctx context.Context) (remote.Span, error) {
+	objects, err := remote.List(ctx, p.stream.pattern)
+	slices.Sort(p.cutKeys)
+	objects = slices.DeleteFunc(objects, func(o remote.Object) bool {
+		_, isCut := slices.BinarySearch(p.cutKeys, xxhash.Sum64String(o.Key))
+		return isCut
+	})
+	p.cutter = newRangeCutter(p.cutter.divisor)
+	p.hasRelisted = err == nil
+	return p.stream.dropLitter(remote.Span{Objects: objects}, p.source.at.dir), err
 }
 
 // checkKinds refuses Parquet or tar among loose objects, as an exact plan does.

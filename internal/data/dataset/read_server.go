@@ -89,7 +89,8 @@ func (s *ReadServer) prepareAnswer(line []byte) error {
 }
 
 func (s *ReadServer) readBytes(file int, offset, size int64) error {
-	ctx, set := s.cursor.ctx, s.set
+	ctx := s.cursor.ctx
+	set := s.set
 	if set.units != nil && file >= len(set.index.tables) {
 		if err := s.cursor.moveToUnit(set, set.units.findFirstRecord(set, file)); err != nil {
 			return err

@@ -35,7 +35,8 @@ type shardChoice struct {
 	triedRecords uint64
 }
 
-func newShardChoice(m *volleyv1.Map, adds bool, shards []*volleyv1.Unit, notes TableNotes) *shardChoice {
+func newShardChoice(source unitSource, adds bool, shards []*volleyv1.Unit, notes TableNotes) *shardChoice {
+	m := source.m
 	c := &shardChoice{known: map[shardVersion]*volleyv1.Unit{}, changed: map[string]bool{}, lastReadable: map[string]*volleyv1.Unit{}}
 	isListed := map[shardVersion]bool{}
 	for _, u := range shards {
@@ -47,6 +48,7 @@ func newShardChoice(m *volleyv1.Map, adds bool, shards []*volleyv1.Unit, notes T
 		for _, u := range run.Units {
 			switch {
 			case u.GetError() != "" || !isAlike || slices.ContainsFunc(BlobsOfUnit(u), isMissing):
+			case !hasPartitionsOf(source, u):
 			case isListed[versionOf(u)]:
 				c.known[versionOf(u)] = u
 			case c.lastReadable[u.GetName()] == nil:
@@ -54,7 +56,11 @@ func newShardChoice(m *volleyv1.Map, adds bool, shards []*volleyv1.Unit, notes T
 			}
 		}
 	}
+	// Once a run has replaced the table, the records of the shards that it lacked have been searched for.
+	wereSearched := false
 	for _, run := range notes.Runs {
+		mayHaveMoved := !wereSearched && mayRecordsMove(m, adds)
+		wereSearched = wereSearched || (!adds && !run.Adds && len(run.Units) > 0)
 		hasOtherColumns := len(run.Units) > 0 && !hasSameNames(m.GetColumns(), run.Map.GetColumns())
 		hasOtherKeys := run.Map.GetFormat() != m.GetFormat() && len(m.GetKeyColumns()) == 0
 		if hasOtherKeys || (hasOtherColumns && !adds) {
@@ -68,7 +74,7 @@ func newShardChoice(m *volleyv1.Map, adds bool, shards []*volleyv1.Unit, notes T
 		for _, u := range run.Units {
 			if c.known[versionOf(u)] == nil && u.GetError() == "" {
 				c.changed[u.GetName()] = true
-				c.mayBeAnywhere = c.mayBeAnywhere || mayRecordsMove(m, adds)
+				c.mayBeAnywhere = c.mayBeAnywhere || mayHaveMoved
 			}
 		}
 	}
@@ -78,6 +84,18 @@ func newShardChoice(m *volleyv1.Map, adds bool, shards []*volleyv1.Unit, notes T
 // identifiesAlike reports whether a record has the same identity and key in two maps.
 func identifiesAlike(a, b *volleyv1.Map) bool {
 	return a.GetFormat() == b.GetFormat() && hasSameNames(a.GetColumns(), b.GetColumns()) && hasSameNames(a.GetKeyColumns(), b.GetKeyColumns())
+}
+
+// hasPartitionsOf reports whether the folders of a shard gave its records the fields that they give them in a source.
+// That depends on where its name begins.
+func hasPartitionsOf(source unitSource, u *volleyv1.Unit) bool {
+	if u.GetRecords() == 0 || !strings.Contains(u.GetName(), "=") {
+		return true
+	}
+	selected := newSelection(source.m.GetColumns())
+	wanted := slices.DeleteFunc(source.partitions.listKeys(), func(key string) bool { return !selected.has(key) })
+	own, err := parseIndex(u.GetIndex(), 0)
+	return err == nil && hasSameNames(own.partitions.listKeys(), wanted)
 }
 
 func hasSameNames(a, b []string) bool {

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
@@ -24,11 +25,16 @@ const (
 	shardsPerSample  = 32
 	maxSampledShards = 4
 	// shardsPerSlot is how many unread shards each slot must get, since a task has a whole one. The submit reads fewer
-	// itself, and their records are then spread over all slots. A slow model may spend hours on a Parquet file of more
-	// than longShardRows, while other slots have nothing left.
-	shardsPerSlot     = 2
-	longShardsPerSlot = 8
+	// itself, and their records are then spread over all slots.
+	shardsPerSlot = 2
+	// A slow model may spend hours on a Parquet file of more than longShardRows while other slots have nothing left. So
+	// a task gets it only if each slot has the rows of longShardsPerSlot such files to do.
 	longShardRows     = 1 << 16
+	longShardsPerSlot = 8
+	// Parquet files that are on average smaller than the largest small source, divided by this, are not worth a task each.
+	tinyShardDivisor = 64
+	// maxFooterTries is from how many known files the submit tries to learn one set of types.
+	maxFooterTries = 8
 	// parallelRequests is how many footers, or pieces of the table, are read at a time.
 	parallelRequests = 64
 )
@@ -47,8 +53,9 @@ type shardPlanner struct {
 	read    map[shardVersion]*volleyv1.Unit
 	damaged map[shardVersion]*table.Error
 	// footers has an example for each Unit.column_types.
-	footers       map[uint64]*exampleFooter
-	hasLongShards bool
+	footers map[uint64]*exampleFooter
+	// rows are those of the files whose footers were read.
+	rows map[shardVersion]int64
 }
 
 // newShardPlanner gives b its example, without reading any shard.
@@ -64,6 +71,7 @@ func newShardPlanner(b *builder, options table.Options, store *unitStore) (*shar
 	p := &shardPlanner{
 		source: unitSource{m: proto.CloneOf(b.m), at: b.at, partitions: b.allPartitions, cacheDir: b.o.CacheDir}, o: b.o, store: store,
 		read: map[shardVersion]*volleyv1.Unit{}, damaged: map[shardVersion]*table.Error{}, footers: map[uint64]*exampleFooter{},
+		rows: map[shardVersion]int64{},
 	}
 	p.source.m.Format = mapFormats[options.Format]
 	for _, f := range b.found.eachFile {
@@ -74,10 +82,12 @@ func newShardPlanner(b *builder, options table.Options, store *unitStore) (*shar
 
 // plan reads the shards that the job needs before it starts, and leaves the others unread.
 func (p *shardPlanner) plan(ctx context.Context, adds bool, o UnitOptions) (*unitPlan, error) {
-	choice := newShardChoice(p.source.m, adds, p.shards, o.Table)
-	for version := range choice.known {
-		remote.NoteReadable(ctx, version.name)
-		break
+	choice := newShardChoice(p.source, adds, p.shards, o.Table)
+	for _, shard := range slices.Backward(p.shards) { // the oldest are the first to be archived
+		if choice.known[versionOf(shard)] != nil {
+			remote.NoteReadable(ctx, shard.GetName())
+			break
+		}
 	}
 	if err := p.readFooters(ctx, choice, o); err != nil {
 		return nil, err
@@ -85,20 +95,15 @@ func (p *shardPlanner) plan(ctx context.Context, adds bool, o UnitOptions) (*uni
 	if err := p.readNeededShards(ctx, choice, o); err != nil {
 		return nil, err
 	}
-	list := proto.CloneOf(p.listUnits(choice))
-	if err := p.checkDamage(list); err != nil {
-		return nil, err
-	}
-	b := p.source.newBuilder(ctx, p.store.blobs)
-	b.o.Kept = p.o.Kept
-	if err := describeShards(b, list, p.footers); err != nil {
+	list, b, err := p.describe(ctx, choice)
+	if err != nil {
 		return nil, err
 	}
 	if err := p.setSchema(ctx, list.GetUnits(), &b.schema, o.Table); err != nil {
 		return nil, err
 	}
-	wasRead := func(u *volleyv1.Unit) bool { return p.read[versionOf(u)] != nil }
-	if err := checkKeptColumnsOfShards(b, list.GetUnits(), wasRead); err != nil {
+	wasRead := func(u *volleyv1.Unit) bool { return choice.known[versionOf(u)] == nil && p.read[versionOf(u)] != nil }
+	if err := compareFirstShards(b, list.GetUnits(), wasRead); err != nil {
 		return nil, err
 	}
 	plan := &unitPlan{data: b.data, list: list, listed: p.shards, ambiguity: b.ambiguity}
@@ -106,9 +111,28 @@ func (p *shardPlanner) plan(ctx context.Context, adds bool, o UnitOptions) (*uni
 	plan.mayLoseRows = slices.ContainsFunc(p.shards, func(u *volleyv1.Unit) bool {
 		return p.damaged[versionOf(u)] != nil && choice.mustCompare(u) && choice.lastReadable[u.GetName()] == nil
 	})
-	var err error
 	plan.data.Schema, err = b.schema.encode(p.source.m.GetOver())
 	return plan, err
+}
+
+// describe returns a copy of the units, and a builder with their schema. The last version of a damaged shard cannot stand
+// in for it under another schema, since its records would have to run again.
+func (p *shardPlanner) describe(ctx context.Context, choice *shardChoice) (*volleyv1.UnitList, *builder, error) {
+	list := proto.CloneOf(p.listUnits(choice))
+	if err := p.checkDamage(list); err != nil {
+		return nil, nil, err
+	}
+	b := p.source.newBuilder(ctx, p.store.blobs)
+	b.o.Kept = p.o.Kept
+	if err := describeShards(b, list, p.footers); err != nil {
+		return nil, nil, err
+	}
+	standIns := len(choice.lastReadable)
+	maps.DeleteFunc(choice.lastReadable, func(_ string, u *volleyv1.Unit) bool { return u.GetSchemaIdentity() != b.schema.Identity })
+	if len(choice.lastReadable) < standIns && len(p.damaged) > 0 {
+		return p.describe(ctx, choice)
+	}
+	return list, b, nil
 }
 
 // listUnits returns the shards as they are known by now.
@@ -139,21 +163,25 @@ func (p *shardPlanner) readFooters(ctx context.Context, choice *shardChoice, o U
 	if err := p.visitShards(ctx, unseen, parallelRequests, "read the footers of %s of %s files", o, p.readFooter); err != nil {
 		return err
 	}
-	for _, shard := range p.shards {
-		if known := choice.known[versionOf(shard)]; known.GetRecords() > 0 && p.footers[known.GetColumnTypes()] == nil {
-			if err := p.noteDamage(shard, p.readFooter(ctx, shard)); err != nil {
-				return err
-			}
+	tries := map[uint64]int{}
+	failures := map[uint64]error{}
+	for _, shard := range slices.Backward(p.shards) {
+		known := choice.known[versionOf(shard)]
+		if types := known.GetColumnTypes(); known.GetRecords() > 0 && p.footers[types] == nil && tries[types] < maxFooterTries {
+			tries[types]++
+			failures[types] = p.readFooter(ctx, shard)
 		}
 	}
-	return nil
+	return cmp.Or(slices.Collect(maps.Values(failures))...)
 }
 
 // readFooter sets Unit.column_types, unless the file is empty.
 func (p *shardPlanner) readFooter(ctx context.Context, shard *volleyv1.Unit) error {
 	footer, err := readParquetFooter(ctx, p.source.at, fileOfShard(p.source.at, shard))
 	if err != nil { // reading the file names the fault in the words of an exact plan
-		return cmp.Or(p.readShard(ctx, shard), fileError(shard.GetName(), err))
+		u, readErr := p.source.buildShard(ctx, shard)
+		u.Close()
+		return cmp.Or(readErr, fileError(shard.GetName(), err))
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -161,7 +189,7 @@ func (p *shardPlanner) readFooter(ctx context.Context, shard *volleyv1.Unit) err
 		p.read[versionOf(shard)] = shard
 		return nil
 	}
-	p.hasLongShards = p.hasLongShards || footer.Rows > longShardRows
+	p.rows[versionOf(shard)] = footer.Rows
 	shard.ColumnTypes = hashColumnTypes(footer.Columns)
 	if other := p.footers[shard.GetColumnTypes()]; other == nil || shard.GetName() < other.shard.GetName() {
 		p.footers[shard.GetColumnTypes()] = &exampleFooter{shard: shard, columns: footer.Columns, dialect: footer.Dialect}
@@ -169,18 +197,12 @@ func (p *shardPlanner) readFooter(ctx context.Context, shard *volleyv1.Unit) err
 	return nil
 }
 
-// readNeededShards reads those that may have rows, those that are too few for the tasks, and some samples.
+// readNeededShards reads those that may have rows, those that would not keep the slots busy, and some samples.
 func (p *shardPlanner) readNeededShards(ctx context.Context, choice *shardChoice, o UnitOptions) error {
 	defer scanCache(p.o.CacheDir).trim(maxScanCacheBytes)
-	toRead := p.listUnits(choice).GetUnread()
-	compared := slices.DeleteFunc(slices.Clone(toRead), func(u *volleyv1.Unit) bool { return !choice.mustCompare(u) })
-	perSlot := uint64(shardsPerSlot)
-	if p.hasLongShards {
-		perSlot = longShardsPerSlot
-	}
-	if uint64(len(toRead)-len(compared)) >= perSlot*o.Slots {
-		toRead = compared
-	}
+	unread := p.listUnits(choice).GetUnread()
+	forTasks := p.keepFitForTasks(slices.DeleteFunc(slices.Clone(unread), choice.mustCompare), o.Slots)
+	toRead := slices.DeleteFunc(unread, func(u *volleyv1.Unit) bool { return forTasks[u] })
 	for count := min(max(len(p.shards)/shardsPerSample, 1), maxSampledShards); ; count *= 2 {
 		if err := p.visitShards(ctx, toRead, maxParallelScans, "read %s of %s shards", o, p.readShard); err != nil {
 			return err
@@ -192,16 +214,40 @@ func (p *shardPlanner) readNeededShards(ctx context.Context, choice *shardChoice
 	}
 }
 
+// keepFitForTasks returns those of some shards that are good work for one task each.
+func (p *shardPlanner) keepFitForTasks(shards []*volleyv1.Unit, slots uint64) map[*volleyv1.Unit]bool {
+	var rows, bytes int64
+	for _, u := range shards {
+		rows += p.rows[versionOf(u)]
+		bytes += u.GetSize()
+	}
+	mostRows := max(longShardRows, rows/int64(longShardsPerSlot*slots))
+	fit := map[*volleyv1.Unit]bool{}
+	for _, u := range shards {
+		if p.rows[versionOf(u)] <= mostRows {
+			fit[u] = true
+		}
+	}
+	areTiny := rows > 0 && bytes/int64(len(shards)) < limitOr(p.o.CopyBytes, maxCopyBytes)/tinyShardDivisor
+	if areTiny || uint64(len(fit)) < shardsPerSlot*slots {
+		return nil
+	}
+	return fit
+}
+
 // chooseSamples returns about so many unread shards, or none if the others tell enough.
 func (p *shardPlanner) chooseSamples(list *volleyv1.UnitList, triedRecords uint64, count int) []*volleyv1.Unit {
 	unread := list.GetUnread()
+	namesIDs := len(p.source.m.GetKeyColumns()) > 0 || (p.o.Kept != nil && p.o.Kept.Names != nil)
 	switch {
 	case len(unread) == 0:
 		return nil
 	case countLeadingRecords(list) < triedRecords:
 		return unread[:min(count, len(unread))]
+	case namesIDs && len(list.GetUnits()) == 1: // ids often start anew in each shard
+		return unread[:1]
 	case p.source.m.GetFormat() == formatParquet: // only values show which columns have media
-		return listFirstOfUnreadTypes(list)
+		return chooseOneOfUnreadTypes(list)
 	case p.hasNamedColumns(list.GetUnits()):
 		return nil
 	}
@@ -218,19 +264,21 @@ func countLeadingRecords(list *volleyv1.UnitList) (records uint64) {
 	return records
 }
 
-// listFirstOfUnreadTypes returns one shard for each Unit.column_types that only unread ones have.
-func listFirstOfUnreadTypes(list *volleyv1.UnitList) (first []*volleyv1.Unit) {
-	isSeen := map[uint64]bool{}
-	for _, u := range list.GetUnits() {
-		isSeen[u.GetColumnTypes()] = true
-	}
+// chooseOneOfUnreadTypes returns a shard for each Unit.column_types that only unread ones have. It is one of middle
+// size, since the small ones may lack their images.
+func chooseOneOfUnreadTypes(list *volleyv1.UnitList) (chosen []*volleyv1.Unit) {
+	byTypes := map[uint64][]*volleyv1.Unit{}
 	for _, u := range list.GetUnread() {
-		if !isSeen[u.GetColumnTypes()] {
-			isSeen[u.GetColumnTypes()] = true
-			first = append(first, u)
-		}
+		byTypes[u.GetColumnTypes()] = append(byTypes[u.GetColumnTypes()], u)
 	}
-	return first
+	for _, u := range list.GetUnits() {
+		delete(byTypes, u.GetColumnTypes())
+	}
+	for _, shards := range byTypes {
+		slices.SortStableFunc(shards, func(a, b *volleyv1.Unit) int { return cmp.Compare(a.GetSize(), b.GetSize()) })
+		chosen = append(chosen, shards[len(shards)/2])
+	}
+	return chosen
 }
 
 // spreadOver returns up to so many shards at even distances, beginning with the first.

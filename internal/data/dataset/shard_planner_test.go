@@ -24,9 +24,10 @@ import (
 
 // unitRun is a job over local shards whose tasks have read theirs.
 type unitRun struct {
-	built *Built
-	spec  *volleyv1.JobSpec
-	units []*volleyv1.Unit
+	built    *Built
+	spec     *volleyv1.JobSpec
+	units    []*volleyv1.Unit
+	warnings []*volleyv1.Finding
 	// readByTasks counts shards. pieces are the identities and keys that its table has afterwards.
 	readByTasks int
 	pieces      map[string][]byte
@@ -38,6 +39,7 @@ func runByUnit(t *testing.T, dir string, m *volleyv1.Map, o BuildOptions, earlie
 	m = proto.CloneOf(m)
 	o.Keys = true
 	o.HashBytes = -1
+	o.CopyBytes = -1
 	o.MayPlanUnits = func(bool) bool { return true }
 	built, err := Build(t.Context(), dir, m, o)
 	must(t, err)
@@ -54,7 +56,7 @@ func runByUnit(t *testing.T, dir string, m *volleyv1.Map, o BuildOptions, earlie
 			r.pieces[digest] = content
 		}
 	}
-	r.units, _, err = built.PlanUnits(t.Context(), r.spec, UnitOptions{Table: notes, Slots: 1, OnProgress: func(string, ...uint64) {}})
+	r.units, r.warnings, err = built.PlanUnits(t.Context(), r.spec, UnitOptions{Table: notes, Slots: 1, OnProgress: func(string, ...uint64) {}})
 	if err != nil {
 		return nil, err
 	}
@@ -224,5 +226,116 @@ func TestFaultsOfParquetAreFoundBeforeTheJob(t *testing.T) {
 	must(t, err)
 	if records := skipping.spec.GetSpace().GetMap().GetData().GetRecords(); records != 24 || skipping.built.HasSkippedFiles {
 		t.Errorf("%d records, want those of the damaged shards too", records)
+	}
+}
+
+func TestShardsGetThePartitionsOfTheirSource(t *testing.T) {
+	t.Parallel()
+	dir := write(t, t.TempDir(), files{"rows/day=1/a.parquet": photoShard(t, 10), "rows/day=2/a.parquet": photoShard(t, 20)})
+	var last *unitRun
+	for _, over := range []string{"rows/day=1", "rows", "rows/day=2"} {
+		m := &volleyv1.Map{Over: over, Typed: true, Serve: true}
+		var err error
+		last, err = runByUnit(t, dir, m, BuildOptions{}, last)
+		must(t, err)
+		last.checkAgainstExactPlan(t, m)
+	}
+}
+
+func TestMediaStayAsTheyWereDecided(t *testing.T) {
+	t.Parallel()
+	withoutPhotos := func(id int32) string { return parquetOf(t, []photoRow{{ID: id}}) }
+	m := &volleyv1.Map{Over: "*.parquet", Typed: true, Serve: true}
+	dir := write(t, t.TempDir(), files{"1.parquet": withoutPhotos(1), "2.parquet": photoShard(t, 20), "3.parquet": photoShard(t, 30)})
+	r, err := runByUnit(t, dir, m, BuildOptions{}, nil)
+	must(t, err)
+	r.checkAgainstExactPlan(t, m)
+
+	dir = write(t, t.TempDir(), files{"1.parquet": withoutPhotos(1), "2.parquet": withoutPhotos(2), "3.parquet": photoShard(t, 30)})
+	first, err := runByUnit(t, dir, m, BuildOptions{}, nil)
+	must(t, err)
+	second, err := runByUnit(t, write(t, dir, files{"4.parquet": photoShard(t, 40)}), m, BuildOptions{}, first)
+	must(t, err)
+	if first.units[0].GetSchemaIdentity() != second.units[0].GetSchemaIdentity() {
+		t.Error("a further shard with photos has changed all identities")
+	}
+}
+
+func TestDamagedShardWithItsOwnColumnKeepsItsRows(t *testing.T) {
+	t.Parallel()
+	m := &volleyv1.Map{Over: "*.parquet", Typed: true, Serve: true}
+	dir := write(t, t.TempDir(), files{"1.parquet": photoShard(t, 10), "2.parquet": parquetOf(t, []struct{ Note string }{{"own"}})})
+	first, err := runByUnit(t, dir, m, BuildOptions{}, nil)
+	must(t, err)
+	second, err := runByUnit(t, write(t, dir, files{"2.parquet": "PAR1"}), m, BuildOptions{SkipsDamaged: true}, first)
+	must(t, err)
+	if len(second.units) != 1 || !second.built.HasSkippedFiles {
+		t.Errorf("the job has %d units, and may drop the rows of the other", len(second.units))
+	}
+}
+
+func TestIDsThatStartAnewInEachShardAreNamed(t *testing.T) {
+	t.Parallel()
+	content := files{}
+	for n := range 6 {
+		content[fmt.Sprintf("%d.parquet", n)] = parquetOf(t, []photoRow{{ID: 1, Label: fmt.Sprint(n)}})
+	}
+	m := &volleyv1.Map{Over: "*.parquet", Typed: true, Serve: true, KeyColumns: []string{"ID"}}
+	r, err := runByUnit(t, write(t, t.TempDir(), content), m, BuildOptions{Kept: &KeptColumns{Names: []string{"ID"}}}, nil)
+	must(t, err)
+	if r.built.Ambiguity == nil || len(r.warnings) != 1 || !strings.Contains(r.warnings[0].GetText(), "records 0 and 1 (counted from 0) both have ID=1") {
+		t.Errorf("got %v and %v", r.built.Ambiguity, r.warnings)
+	}
+}
+
+func TestLocalShardThatIsGoneFailsAlone(t *testing.T) {
+	t.Parallel()
+	dir := write(t, t.TempDir(), files{"in/1.parquet": photoShard(t, 10), "in/2.parquet": photoShard(t, 20), "in/3.parquet": photoShard(t, 30)})
+	r, err := runByUnit(t, dir, &volleyv1.Map{Over: "in", Typed: true, Serve: true}, BuildOptions{}, nil)
+	must(t, err)
+	set, err := Open(t.Context(), r.spec, r.built)
+	must(t, err)
+	m := r.spec.GetSpace().GetMap()
+	unread := set.UnreadShard(m.GetData().GetTasks())
+	must(t, os.Remove(filepath.Join(dir, unread.GetName())))
+	if shard, err := ReadShard(t.Context(), m, set, unread, t.TempDir()); err != nil || shard.GetError() == "" {
+		t.Errorf("got %v and %v", shard, err)
+	}
+	must(t, os.RemoveAll(filepath.Join(dir, "in")))
+	if _, err := ReadShard(t.Context(), m, set, unread, t.TempDir()); err == nil {
+		t.Error("a node without the folder takes the shard for damaged")
+	}
+}
+
+func TestShardsThatAreFitForTasks(t *testing.T) {
+	t.Parallel()
+	const slots = 2
+	type files struct {
+		count       int
+		rows, bytes int64
+	}
+	for name, c := range map[string]struct {
+		shards []files
+		want   int
+	}{
+		"tar files":              {[]files{{4, 0, 1000}}, 4},
+		"too few":                {[]files{{3, 0, 1 << 30}}, 0},
+		"short files of Parquet": {[]files{{4, 1000, 1 << 20}}, 4},
+		"tiny ones":              {[]files{{400, 10, 1000}}, 0},
+		"few long ones":          {[]files{{15, 1e6, 1 << 30}}, 0},
+		"enough long ones":       {[]files{{16, 1e6, 1 << 30}}, 16},
+		"one has most rows":      {[]files{{100, 1e5, 1 << 20}, {1, 1e8, 1 << 30}}, 100},
+	} {
+		p := &shardPlanner{rows: map[shardVersion]int64{}}
+		for _, f := range c.shards {
+			for range f.count {
+				u := &volleyv1.Unit{Name: fmt.Sprint(len(p.shards)), Size: f.bytes}
+				p.shards = append(p.shards, u)
+				p.rows[versionOf(u)] = f.rows
+			}
+		}
+		if got := len(p.keepFitForTasks(p.shards, slots)); got != c.want {
+			t.Errorf("%s: %d, want %d", name, got, c.want)
+		}
 	}
 }

@@ -3,11 +3,13 @@
 package dataset
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // exampleFooter stands for all Parquet files with one Unit.column_types.
@@ -26,7 +28,7 @@ func hashColumnTypes(columns []table.HashedColumn) uint64 {
 	return identityOf(text)
 }
 
-// describeUnreadShards makes the data set of the first record, as far as the names of the shards tell.
+// describeUnreadShards makes the data set of the first records, as far as the names of the shards tell.
 func describeUnreadShards(b *builder, format table.Format) (err error) {
 	b.index.bucketURL = b.at.bucketURL
 	b.index.files = b.found.first(1)
@@ -41,8 +43,16 @@ func describeUnreadShards(b *builder, format table.Format) (err error) {
 		b.schema.Records = recordsAreSamples
 		b.data.Columns = uniteColumns([]string{table.KeyColumn, table.URLColumn}, b.data.GetColumns())
 	}
+	if format == table.Parquet && b.at.bucketURL == "" { // the job file's checks look at the first rows of a local table
+		if footer, err := readParquetFooter(b.ctx, b.at, b.found.at(0)); err == nil && footer.Rows > 0 { // the plan reports an error
+			b.data.Records = min(uint64(footer.Rows), maxComparedRecords)
+			b.data.Tasks = b.data.GetRecords()
+			b.index.tables[0].records = b.data.GetRecords()
+		}
+	}
 	b.data.SharedPath = b.firstPath()
-	if b.data.Schema, err = b.schema.encode(b.m.GetOver()); err != nil {
+	b.data.Schema, err = b.schema.encode(b.m.GetOver())
+	if err != nil {
 		return err
 	}
 	b.data.Index, err = b.blobs.put(b.index.encode()...)
@@ -60,10 +70,7 @@ func describeShards(b *builder, list *volleyv1.UnitList, footers map[uint64]*exa
 	}
 	shards := slices.DeleteFunc(slices.Clone(list.GetUnits()), func(u *volleyv1.Unit) bool { return u.GetRecords() == 0 })
 	first := fileOfShard(b.at, shards[0])
-	var media []string
-	for _, u := range shards {
-		media = uniteColumns(media, u.GetMedia())
-	}
+	media := listMedia(shards)
 	shards = append(shards, list.GetUnread()...)
 	slices.SortFunc(shards, func(a, b *volleyv1.Unit) int { return strings.Compare(a.GetName(), b.GetName()) })
 	dialect := table.Dialect{Format: s.format}
@@ -93,6 +100,21 @@ func describeShards(b *builder, list *volleyv1.UnitList, footers map[uint64]*exa
 	return err
 }
 
+// listMedia returns the columns that have some. What an earlier run has decided for a set of types stays, since it has
+// not seen all values either, and another answer would change all identities.
+func listMedia(units []*volleyv1.Unit) (media []string) {
+	isDecided := map[uint64]bool{}
+	for _, u := range units {
+		isDecided[u.GetColumnTypes()] = isDecided[u.GetColumnTypes()] || u.GetSchemaIdentity() != 0
+	}
+	for _, u := range units {
+		if u.GetSchemaIdentity() != 0 || !isDecided[u.GetColumnTypes()] {
+			media = uniteColumns(media, u.GetMedia())
+		}
+	}
+	return media
+}
+
 // addExample adds a file of Parquet to the index, and its columns to the schema.
 func addExample(s *tableScanner, footer *exampleFooter, media []string) {
 	example := schemaExample{File: s.index.files.n, Name: footer.shard.GetName(), Size: footer.shard.GetSize()}
@@ -112,35 +134,50 @@ func addToIndex(x *index, f listedFile, records uint64, dialect table.Dialect) {
 	x.files.add(f)
 }
 
-// checkKeptColumnsOfShards is builder.checkKeptColumns after describeShards, for the first units that this process has read.
-func checkKeptColumnsOfShards(described *builder, units []*volleyv1.Unit, wasRead func(*volleyv1.Unit) bool) error {
+// compareFirstShards follows describeShards. It looks for equal keys and kept columns among the first units of a plan, as
+// far as this process has read them.
+func compareFirstShards(described *builder, units []*volleyv1.Unit, wasRead func(*volleyv1.Unit) bool) error {
 	b := *described
 	b.data = &volleyv1.DataSet{Columns: described.data.GetColumns()}
 	b.index = index{bucketURL: b.at.bucketURL, partitions: described.index.partitions}
-	var firstRecords []uint64 // in the plan, for each file of the index
-	next := uint64(0)
 	for _, u := range units {
-		next += u.GetRecords()
-		if u.GetRecords() == 0 || !wasRead(u) || b.index.files.n == maxComparedFiles {
+		if u.GetRecords() == 0 {
 			continue
+		}
+		if !wasRead(u) || b.index.files.n == maxComparedFiles {
+			break
 		}
 		own, err := parseIndex(u.GetIndex(), 0)
 		if err != nil {
 			return err
 		}
 		addToIndex(&b.index, own.files.at(0), u.GetRecords(), own.dialects[0])
-		firstRecords = append(firstRecords, next-u.GetRecords())
 		b.data.Identities = append(b.data.Identities, u.GetIdentities()...)
+		b.data.Keys = append(b.data.Keys, u.GetKeys()...)
 		b.bytes += u.GetSize()
 	}
-	if err := b.checkKeptColumns(); err != nil || b.ambiguity == nil {
+	if b.index.files.n == 0 {
+		return nil
+	}
+	if err := errors.Join(compareKeys(&b), b.checkKeptColumns()); err != nil {
 		return err
 	}
-	for i, record := range b.ambiguity.Records {
-		file := b.index.fileOf(record)
-		b.ambiguity.Records[i] = firstRecords[file] + record - b.index.tables[file].first
-	}
+	described.warnings = b.warnings
 	described.ambiguity = b.ambiguity
-	described.schema.IsAmbiguous = true
+	described.schema.IsAmbiguous = b.ambiguity != nil
 	return nil
+}
+
+// compareKeys warns of equal ones in DataSet.keys, if the map names their columns.
+func compareKeys(b *builder) error {
+	if len(b.m.GetKeyColumns()) == 0 {
+		return nil
+	}
+	b.beginKeys(nil)
+	keys, err := readIdentitiesOfRuns(b.ctx, b.newBuilt(), b.data.GetKeys(), []sharding.Run{{Count: min(b.index.records(), maxComparedRecords)}})
+	for record, key := range keys {
+		b.recordKeys.noteKey(key, uint32(record))
+	}
+	b.addKeyWarnings()
+	return err
 }

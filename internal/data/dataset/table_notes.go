@@ -26,8 +26,8 @@ type TableNotes struct {
 type NotedRun struct {
 	Map   *volleyv1.Map
 	Units []*volleyv1.Unit
-	// IsTrial is that of its ResultTable.
-	IsTrial bool
+	// Adds and IsTrial are those of its ResultTable.
+	Adds, IsTrial bool
 }
 
 var errDamagedPiece = errors.New("a file with the identities of records is damaged")

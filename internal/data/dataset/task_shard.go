@@ -12,6 +12,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // TaskShard is an unread shard, with what its task has found in it.
@@ -52,11 +53,21 @@ func ReadShard(ctx context.Context, m *volleyv1.Map, set *Set, unread *volleyv1.
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	if damage := findDamage(unread, err); damage != nil {
-		failed := &volleyv1.Unit{Name: unread.GetName(), Etag: unread.GetEtag(), Size: unread.GetSize(), Error: damage.Msg}
-		return &TaskShard{BuiltUnit: &BuiltUnit{Unit: failed}}, nil
+	failed := &volleyv1.Unit{Name: unread.GetName(), Etag: unread.GetEtag(), Size: unread.GetSize()}
+	switch damage := findDamage(unread, err); {
+	case damage != nil:
+		failed.Error = damage.Msg
+	case hasChangedHere(set.at, fileOfShard(set.at, unread)):
+		failed.Error = "it has changed or gone since it was listed"
+	default:
+		return nil, err
 	}
-	return nil, err
+	return &TaskShard{BuiltUnit: &BuiltUnit{Unit: failed}}, nil
+}
+
+// hasChangedHere reports whether a local file is not as listed, although this node has its folder.
+func hasChangedHere(at location, f listedFile) bool {
+	return at.bucketURL == "" && sharding.NotOnThisNode(at.folderOf(f)) == nil && at.check(f) != nil
 }
 
 // downloadShard copies an object, or of Parquet only the columns that a map needs.

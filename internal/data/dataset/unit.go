@@ -17,6 +17,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/table"
 	"github.com/volley-batch/volley/internal/sys/statcache"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -124,6 +125,11 @@ func (s unitSource) buildShard(ctx context.Context, unread *volleyv1.Unit) (*Bui
 	}
 	u.Index = encodeWithFewMarks(b.index)
 	u.Media = b.schema.Media
+	for _, w := range u.Warnings {
+		if finding.KeyNotUnique.Is(w) { // it counts the records of the shard
+			w.Text = "in " + u.GetName() + ", " + w.GetText()
+		}
+	}
 	if s.m.GetFormat() == formatSamples {
 		u.Columns = b.storedColumns
 	}

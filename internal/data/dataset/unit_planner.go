@@ -106,7 +106,11 @@ func (p *unitPlanner) plan(ctx context.Context, adds bool, o UnitOptions) (plan 
 	if err != nil {
 		return nil, err
 	}
-	plan.warnings = append(p.store.takeWarnings(), plan.warnings...)
+	for _, w := range p.store.takeWarnings() {
+		if !slices.ContainsFunc(plan.warnings, func(other *volleyv1.Finding) bool { return other.GetKind() == w.GetKind() }) {
+			plan.warnings = append(plan.warnings, w)
+		}
+	}
 	data := plan.data
 	data.Units = &volleyv1.UnitPlan{Unread: uint64(len(plan.list.GetUnread())), IsOpen: len(plan.listed) == 0}
 	if !data.GetUnits().GetIsOpen() {

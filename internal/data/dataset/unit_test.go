@@ -107,7 +107,7 @@ func TestShardChoice(t *testing.T) {
 		"it was damaged":                 {plain, false, NotedRun{Map: plain, Units: []*volleyv1.Unit{{Name: "a", Etag: "1", Error: "cut off"}}}, "ttt"},
 	} {
 		shards := []*volleyv1.Unit{a, shard("b", "1"), shard("c", "1")}
-		choice := newShardChoice(c.now, c.adds, shards, TableNotes{Runs: []NotedRun{c.run}, Pieces: map[string]bool{"a1": true}})
+		choice := newShardChoice(unitSource{m: c.now}, c.adds, shards, TableNotes{Runs: []NotedRun{c.run}, Pieces: map[string]bool{"a1": true}})
 		got := ""
 		for _, u := range shards {
 			switch {
@@ -121,6 +121,19 @@ func TestShardChoice(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestRecordsOfGoneShardsAreSearchedOnce(t *testing.T) {
+	t.Parallel()
+	m := &volleyv1.Map{Format: formatParquet}
+	kept := &volleyv1.Unit{Name: "kept"}
+	added := &volleyv1.Unit{Name: "added"}
+	for _, adds := range []bool{false, true} {
+		runs := []NotedRun{{Map: m, Units: []*volleyv1.Unit{kept}, Adds: adds}, {Map: m, Units: []*volleyv1.Unit{kept, {Name: "gone"}}}}
+		if got := newShardChoice(unitSource{m: m}, false, []*volleyv1.Unit{kept, added}, TableNotes{Runs: runs}).mustCompare(added); got != adds {
+			t.Errorf("after a run with adds=%t, the submit reads a new shard: %t", adds, got)
 		}
 	}
 }

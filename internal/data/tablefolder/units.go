@@ -47,7 +47,9 @@ func planUnits(ctx context.Context, o *Options, l *listing, runs []*run) (err er
 			notes.HasUnknownRows = true
 			continue
 		}
-		notes.Runs = append(notes.Runs, dataset.NotedRun{Map: r.spec.GetSpace().GetMap(), Units: decodeUnits(r.message.GetUnits()), IsTrial: r.spec.GetResults().GetIsTrial()})
+		notes.Runs = append(notes.Runs, dataset.NotedRun{
+			Map: r.spec.GetSpace().GetMap(), Units: decodeUnits(r.message.GetUnits()), Adds: r.spec.GetResults().GetAdds(), IsTrial: r.spec.GetResults().GetIsTrial(),
+		})
 	}
 	if len(notes.Runs) > 0 {
 		notes.Pieces, err = listStoredPieces(ctx, o.To, runs)

@@ -66,9 +66,20 @@ func chooseLargeSourceOptions(options *dataset.BuildOptions, spec *volleyv1.JobS
 		return
 	}
 	options.SkipsDamaged = o.SkipsDamagedFiles && spec.GetSpace().GetMap().GetOnError() == volleyv1.OnError_ON_ERROR_SKIP
-	if o.KnowsUnits != nil {
+	if o.KnowsUnits != nil && !mustCompareAllRecords(spec, options.Kept) {
 		options.MayPlanUnits = func(isLocal bool) bool { return o.KnowsUnits() && (!isLocal || isNeverSent(spec, o, policy)) }
 	}
+}
+
+// mustCompareAllRecords reports whether a job is to be refused for equal keys or kept columns, which a plan by unit
+// finds only among its first records. kept may be nil.
+func mustCompareAllRecords(spec *volleyv1.JobSpec, kept *dataset.KeptColumns) bool {
+	isError := func(kind *finding.Kind) bool {
+		return finding.ActionFor(spec.GetWarningRules(), kind.New("", "")) == finding.Fail
+	}
+	namesKey := len(spec.GetSpace().GetMap().GetKeyColumns()) > 0
+	namesKept := kept != nil && kept.Names != nil
+	return (namesKey && isError(finding.KeyNotUnique)) || (namesKept && isError(finding.RowsNotJoinable))
 }
 
 // isNeverSent reports whether it is certain, before any node was asked, that tasks read local records in place.
