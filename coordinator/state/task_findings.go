@@ -27,31 +27,33 @@ type TaskFindings struct {
 // FindingsOfTasks reads the records of all tasks, unless no attempt has a remark. isKept is as in CurrentRemarks.
 func FindingsOfTasks(j *Job, isKept bool) TaskFindings {
 	all := collectFindings(j, groupTasksWithRemarks(j), isKept)
-	all.Current = finding.Append(all.Current, nameFurtherDamagedShards(j, all.Current))
+	all.Current = uniteDamagedShards(j, all.Current)
 	return all
 }
 
-// nameFurtherDamagedShards returns a finding for those that only stubs stand for, and takes their count from the
-// others. It returns nil if there are none.
-func nameFurtherDamagedShards(j *Job, found []*volleyv1.Finding) *volleyv1.Finding {
-	isNamed := map[string]bool{}
-	for _, f := range found {
-		if finding.DamagedFile.Is(f) {
-			isNamed[f.GetSubject()] = true
-			f.Omitted = 0
+// uniteDamagedShards replaces the findings of several such shards by one that names all. A job keeps only some findings
+// of a kind, and users are shown still fewer.
+func uniteDamagedShards(j *Job, found []*volleyv1.Finding) []*volleyv1.Finding {
+	const maxExplained = 10
+	first := slices.IndexFunc(found, finding.DamagedFile.Is)
+	if first < 0 {
+		return found
+	}
+	damaged := slices.DeleteFunc(slices.Clone(GainedUnits(j)), func(u *volleyv1.Unit) bool { return u.GetError() == "" })
+	if len(damaged) < 2 {
+		return found
+	}
+	slices.SortFunc(damaged, func(a, b *volleyv1.Unit) int { return cmp.Compare(a.GetName(), b.GetName()) })
+	texts := make([]string, len(damaged))
+	for i, u := range damaged {
+		texts[i] = u.GetName()
+		if i < maxExplained {
+			texts[i] += ": " + u.GetError()
 		}
 	}
-	var names []string
-	for _, u := range GainedUnits(j) {
-		if u.GetError() != "" && !isNamed[u.GetName()] {
-			names = append(names, u.GetName())
-		}
-	}
-	if len(names) == 0 || len(isNamed) == 0 {
-		return nil
-	}
-	slices.Sort(names)
-	return finding.DamagedFile.New("", "these cannot be read either: "+strings.Join(names, ", "), "count", strconv.Itoa(len(names)))
+	count := strconv.Itoa(len(damaged))
+	united := finding.DamagedFile.New("", count+" files cannot be read: "+strings.Join(texts, "; "), "count", count)
+	return slices.Insert(slices.DeleteFunc(found, finding.DamagedFile.Is), first, united)
 }
 
 // FindingsOfTask is FindingsOfTasks for task i alone.
