@@ -258,6 +258,9 @@ func (l *Launch) Prepare(ctx context.Context) error {
 		if j.RunOnceNote != "" {
 			l.launcher.Observer.OnNote(j.RunOnceNote)
 		}
+		if err := refuseTrialBesideRun(ctx, l.Session.Client, j.Spec); err != nil && !l.isDryRun() {
+			return err
+		}
 		if err := awaitJobsOfSameName(ctx, l.Session, j.Spec); err != nil {
 			return err
 		}

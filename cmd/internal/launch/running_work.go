@@ -62,6 +62,22 @@ func findLiveJobOfName(ctx context.Context, c *client.Client, name string) *voll
 	return nil
 }
 
+// refuseTrialBesideRun keeps a trial from taking the table of a job that is still writing it.
+func refuseTrialBesideRun(ctx context.Context, c *client.Client, spec *volleyv1.JobSpec) error {
+	if !spec.GetResults().GetIsTrial() {
+		return nil
+	}
+	live := findLiveJobOfName(ctx, c, spec.GetName())
+	if live == nil {
+		return nil
+	}
+	d, err := c.Job(ctx, client.Ref{ID: live.GetId()})
+	if table := d.GetSpec().GetResults(); err != nil || table.GetIsTrial() || table.GetTo() != spec.GetResults().GetTo() {
+		return err
+	}
+	return &client.Error{Kind: client.Refused, Msg: "job " + live.GetId() + " is still writing this table: wait for it, or try `head` with another table"}
+}
+
 // findLiveJobsOfNames is findLiveJobOfName for each of the jobs.
 func findLiveJobsOfNames(ctx context.Context, c *client.Client, jobs []*submit.Job) []*volleyv1.Job {
 	const callsAtOnce = 64
