@@ -450,6 +450,38 @@ def test_head_tries_the_first_records_and_drops_no_rows(kind):
     assert len(pd.read_parquet("output")) == 9
 
 
+def describe_batch(batch):
+    return {"seen": [" ".join(f"{name}:{column.dtype.kind}" for name, column in batch.items())] * len(batch["id"])}
+
+
+@pytest.mark.parametrize("source", ["data", "s3://photos/"])
+def test_head_sees_the_columns_of_the_whole_source(project, source):
+    for shop, more in ("1", {}), ("2", {}), ("other", {"author": ["x"], "raw": [bytes(65 << 20 if ":" in source else 1)]}):
+        content = to_parquet({"id": [shop], **more})
+        project.bucket.put(f"shop={shop}/part.parquet", content)
+        os.makedirs(f"data/shop={shop}")
+        Path(f"data/shop={shop}/part.parquet").write_bytes(content)
+    options = {"to": "output", "columns": ["id", "author", "shop"], "concurrency": 1}
+    volley.map_batches(describe_batch, source, head=1, **options)
+    assert volley.map_batches(describe_batch, source, **options).progress.reused == 1
+    assert pd.read_parquet("output")["seen"].nunique() == 1
+
+
+def test_head_leaves_a_table_to_its_running_job(project):
+    project.add_shards(2, ballast=False)
+    hold = project.mailbox / "hold"
+    hold.touch()
+    waiting = '    while os.path.exists(f"{mailbox}/hold"):\n        __import__("time").sleep(0.2)\n    for name, photo'
+    Path("label.py").write_text(SCRIPT.replace("    for name, photo", waiting))
+    full = project.start()
+    wait_until(project.list_calls)
+    trial = subprocess.run([*full.args[:-1], '{"head": 2}'], capture_output=True, text=True)
+    hold.unlink()
+    assert "job 1 is still writing this table" in trial.stderr
+    assert full.communicate()[0].split() == ["10"]
+    project.check_table()
+
+
 def test_head_keeps_the_rows_of_equal_records():
     Path("votes.csv").write_text("text\nyes\nno\nyes\nmaybe\nyes\nno\n")
     for options in {}, {"head": 3}, {"head": 3, "reuse": {"version": "2"}}:

@@ -210,6 +210,8 @@ type builder struct {
 	isShard bool
 	// storedColumns are those that the files have themselves.
 	storedColumns []string
+	// laterExamples are files beyond BuildOptions.FirstRecords that the schema names. They end the index.
+	laterExamples []laterExample
 	// hasSkippedFiles is as in Built.
 	hasSkippedFiles bool
 
@@ -354,6 +356,7 @@ func (b *builder) build(options table.Options, isTable bool) (err error) {
 			return err
 		}
 	}
+	indexLaterExamples(b)
 	if len(b.index.files.data) > maxBlobInMemory/2 {
 		return overError(b.m.GetOver(), "the names of %d files take more than %d MiB; map over a part of them", b.index.files.n, maxBlobInMemory/2>>20)
 	}

@@ -67,6 +67,7 @@ func (s *hashScanner) scanFiles() error {
 			return err
 		}
 		if s.o.FirstRecords > 0 && s.data.GetRecords() >= s.o.FirstRecords {
+			addTypesOfLaterFiles(s, next)
 			break
 		}
 	}

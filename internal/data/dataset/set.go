@@ -78,7 +78,8 @@ func Open(ctx context.Context, spec *volleyv1.JobSpec, blobs Blobs) (*Set, error
 	if s.index, err = parseIndex(b, len(data.GetCopies())); err != nil {
 		return nil, err
 	}
-	if s.index.records() != data.GetRecords() && data.GetUnits() == nil {
+	mayEndWithExamples := s.index.records() > data.GetRecords() && s.hasFormat(table.Parquet)
+	if s.index.records() != data.GetRecords() && data.GetUnits() == nil && !mayEndWithExamples {
 		return nil, fmt.Errorf("the data set has %d records, and its index %d", data.GetRecords(), s.index.records())
 	}
 	s.indexColumn = spec.GetSpace().GetMap().GetIndexColumn()

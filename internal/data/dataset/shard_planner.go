@@ -5,6 +5,7 @@ package dataset
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -99,11 +100,14 @@ func (p *shardPlanner) plan(ctx context.Context, adds bool, o UnitOptions) (*uni
 	if err != nil {
 		return nil, err
 	}
-	if err := p.setSchema(ctx, list.GetUnits(), &b.schema, o.Table); err != nil {
+	readPiece := func(ctx context.Context, piece *volleyv1.IdentityPiece) ([]byte, error) {
+		return p.store.readPiece(ctx, piece, o.Table)
+	}
+	if err := p.setSchema(ctx, list.GetUnits(), &b.schema, readPiece); err != nil {
 		return nil, err
 	}
 	wasRead := func(u *volleyv1.Unit) bool { return choice.known[versionOf(u)] == nil && p.read[versionOf(u)] != nil }
-	if err := compareFirstShards(b, list.GetUnits(), wasRead); err != nil {
+	if err := errors.Join(compareKeptColumns(b, list.GetUnits(), wasRead), compareKeys(b, list.GetUnits(), readPiece)); err != nil {
 		return nil, err
 	}
 	plan := &unitPlan{data: b.data, list: list, listed: p.shards, ambiguity: b.ambiguity}
@@ -376,12 +380,12 @@ func (p *shardPlanner) checkDamage(list *volleyv1.UnitList) error {
 
 // setSchema completes the identities of the shards that were just read, and changes those of the table's if the source
 // has had other types before.
-func (p *shardPlanner) setSchema(ctx context.Context, units []*volleyv1.Unit, s *schema, notes TableNotes) error {
+func (p *shardPlanner) setSchema(ctx context.Context, units []*volleyv1.Unit, s *schema, readPiece pieceSource) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(parallelRequests)
 	for _, u := range units {
 		group.Go(func() error {
-			read := func(piece *volleyv1.IdentityPiece) ([]byte, error) { return p.store.readPiece(ctx, piece, notes) }
+			read := func(piece *volleyv1.IdentityPiece) ([]byte, error) { return readPiece(ctx, piece) }
 			if err := changeSchema(u, s, read, p.store.put); err != nil {
 				return fmt.Errorf("identify the records of %s: %w", u.GetName(), err)
 			}

@@ -339,3 +339,16 @@ func TestShardsThatAreFitForTasks(t *testing.T) {
 		}
 	}
 }
+
+func TestNewShardMayRepeatAKeyOfAKnownOne(t *testing.T) {
+	t.Parallel()
+	m := &volleyv1.Map{Over: "*.parquet", Typed: true, Serve: true, KeyColumns: []string{"ID"}}
+	dir := write(t, t.TempDir(), files{"1.parquet": photoShard(t, 10), "2.parquet": photoShard(t, 20)})
+	first, err := runByUnit(t, dir, m, BuildOptions{}, nil)
+	must(t, err)
+	second, err := runByUnit(t, write(t, dir, files{"3.parquet": photoShard(t, 22)}), m, BuildOptions{}, first)
+	must(t, err)
+	if len(first.warnings) > 0 || len(second.warnings) != 1 || !strings.Contains(second.warnings[0].GetText(), "records 5 and 6") {
+		t.Errorf("got %v, and then %v", first.warnings, second.warnings)
+	}
+}

@@ -3,13 +3,11 @@
 package dataset
 
 import (
-	"errors"
 	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/sharding"
 )
 
 // exampleFooter stands for all Parquet files with one Unit.column_types.
@@ -132,52 +130,4 @@ func addToIndex(x *index, f listedFile, records uint64, dialect table.Dialect) {
 	x.tables = append(x.tables, tableFile{first: x.records(), records: records, dialect: len(x.dialects)})
 	x.dialects = append(x.dialects, dialect)
 	x.files.add(f)
-}
-
-// compareFirstShards follows describeShards. It looks for equal keys and kept columns among the first units of a plan, as
-// far as this process has read them.
-func compareFirstShards(described *builder, units []*volleyv1.Unit, wasRead func(*volleyv1.Unit) bool) error {
-	b := *described
-	b.data = &volleyv1.DataSet{Columns: described.data.GetColumns()}
-	b.index = index{bucketURL: b.at.bucketURL, partitions: described.index.partitions}
-	for _, u := range units {
-		if u.GetRecords() == 0 {
-			continue
-		}
-		if !wasRead(u) || b.index.files.n == maxComparedFiles {
-			break
-		}
-		own, err := parseIndex(u.GetIndex(), 0)
-		if err != nil {
-			return err
-		}
-		addToIndex(&b.index, own.files.at(0), u.GetRecords(), own.dialects[0])
-		b.data.Identities = append(b.data.Identities, u.GetIdentities()...)
-		b.data.Keys = append(b.data.Keys, u.GetKeys()...)
-		b.bytes += u.GetSize()
-	}
-	if b.index.files.n == 0 {
-		return nil
-	}
-	if err := errors.Join(compareKeys(&b), b.checkKeptColumns()); err != nil {
-		return err
-	}
-	described.warnings = b.warnings
-	described.ambiguity = b.ambiguity
-	described.schema.IsAmbiguous = b.ambiguity != nil
-	return nil
-}
-
-// compareKeys warns of equal ones in DataSet.keys, if the map names their columns.
-func compareKeys(b *builder) error {
-	if len(b.m.GetKeyColumns()) == 0 {
-		return nil
-	}
-	b.beginKeys(nil)
-	keys, err := readIdentitiesOfRuns(b.ctx, b.newBuilt(), b.data.GetKeys(), []sharding.Run{{Count: min(b.index.records(), maxComparedRecords)}})
-	for record, key := range keys {
-		b.recordKeys.noteKey(key, uint32(record))
-	}
-	b.addKeyWarnings()
-	return err
 }
