@@ -25,9 +25,12 @@ from xml.etree import ElementTree
 from xml.sax.saxutils import escape
 
 import numpy as np
+import pyarrow as pa
+import pyarrow.parquet as pq
 
 FOLDER_OBJECTS = 1000
 PAGE_KEYS = 1000
+PARQUET_ROWS = 10_000
 PHOTO_BYTES = tarfile.BLOCKSIZE
 SAMPLE_BYTES = tarfile.BLOCKSIZE + PHOTO_BYTES
 LAST_CHARACTER = chr(0x10FFFF)
@@ -119,6 +122,25 @@ class Shards(MadeUpBucket):
         stamp = np.frombuffer(self.stamp(number).encode(), "u1")
         shard[: self.samples * SAMPLE_BYTES].reshape(-1, tarfile.BLOCKSIZE)[:, : len(stamp)] = stamp
         return shard.data
+
+
+class ParquetFiles(MadeUpBucket):
+    """All have the same rows, which does not matter until the first batch."""
+
+    def __init__(self) -> None:
+        photos = [(b"%09d" % number).ljust(PHOTO_BYTES) for number in range(PARQUET_ROWS)]
+        content = io.BytesIO()
+        pq.write_table(pa.table({"jpg": photos}), content, compression="none", use_dictionary=False, write_statistics=False)
+        self.template = content.getvalue()
+
+    def key(self, number: int) -> str:
+        return f"{number:06}.parquet"
+
+    def size(self, number: int) -> int:
+        return len(self.template)
+
+    def read(self, number: int) -> memoryview:
+        return memoryview(self.template)
 
 
 class Tables:
@@ -312,6 +334,7 @@ class Server(socketserver.ThreadingTCPServer):
         self.latency = latency  # seconds
         self.objects = LooseObjects()
         self.shards = Shards(shard_samples)
+        self.parquet = ParquetFiles()
         self.tables = Tables()
         self.traffic = Traffic()
         self.lock = threading.Lock()
@@ -329,7 +352,7 @@ class Server(socketserver.ThreadingTCPServer):
             return response
 
     def route(self, request: Request) -> Response:
-        buckets: dict[str, Bucket] = {"objects": self.objects, "shards": self.shards, "tables": self.tables}
+        buckets: dict[str, Bucket] = {"objects": self.objects, "shards": self.shards, "parquet": self.parquet, "tables": self.tables}
         if request.bucket not in buckets:
             return NO_SUCH_BUCKET
         if request.method not in ("GET", "HEAD"):

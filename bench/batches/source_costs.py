@@ -34,6 +34,7 @@ import user_project
 PEERS = ["daft", "ray"]
 ALL_OBJECTS = "s3://objects/**/*.jpg"
 ALL_SHARDS = "s3://shards/*.tar"
+ALL_PARQUET = "s3://parquet/*.parquet"
 POLL_SECONDS = 0.2
 # An interrupted script has so long to clean up.
 STOP_SECONDS = 10
@@ -170,6 +171,9 @@ def measure_start(bench: Bench, args: argparse.Namespace) -> None:
     for samples in args.samples:
         shards.count = math.ceil(samples / shards.samples)
         print_starts(f"{shards.count * shards.samples:,} samples in {shards.count:,} shards", ALL_SHARDS, ["volley"])
+    for files in args.parquet_files:
+        bench.s3.parquet.count = files
+        print_starts(f"{files * fake_s3.PARQUET_ROWS:,} rows in {files:,} Parquet files", ALL_PARQUET, ["volley"])
 
 
 def measure_shards(bench: Bench, args: argparse.Namespace) -> None:
@@ -224,6 +228,7 @@ def parse_arguments() -> argparse.Namespace:
     start = add_command("start", "the time from a script's start to its first batch, beside Daft and Ray Data")
     start.add_argument("--objects", type=positive, nargs="*", default=[10**5, 10**6, 10**8], help="sizes of sources of loose objects")
     start.add_argument("--samples", type=positive, nargs="*", default=[10**5, 10**8], help="sizes of sources in tar shards")
+    start.add_argument("--parquet-files", type=positive, nargs="*", default=[100, 10_000], help="sizes of sources of Parquet")
     start.add_argument("--rounds", type=positive, default=3, help="runs for each median")
     start.add_argument("--peers", nargs="*", choices=PEERS, default=PEERS, help="who runs beside Volley")
     start.add_argument("--peers-up-to", type=positive, default=10**6, help="the most objects that peers get")
