@@ -60,7 +60,8 @@ func newShardChoice(source unitSource, adds bool, shards []*volleyv1.Unit, notes
 	wereSearched := false
 	for _, run := range notes.Runs {
 		mayHaveMoved := !wereSearched && mayRecordsMove(m, adds)
-		wereSearched = wereSearched || (!adds && !run.Adds && len(run.Units) > 0)
+		hasReplacedTable := !run.Adds && len(run.Units) > 0
+		wereSearched = wereSearched || (hasReplacedTable && !adds)
 		hasOtherColumns := len(run.Units) > 0 && !hasSameNames(m.GetColumns(), run.Map.GetColumns())
 		hasOtherKeys := run.Map.GetFormat() != m.GetFormat() && len(m.GetKeyColumns()) == 0
 		if hasOtherKeys || (hasOtherColumns && !adds) {

@@ -410,7 +410,7 @@ func (l *forgetfulLab) runRandomHistory(seed uint64, jobs int) {
 	l.run(records{1: 1}, false)
 	l.user.wantOwnFiles()
 	for _, path := range l.listKeptFiles() {
-		if content := string(l.readFile(path)); !l.user.written[content] && !l.user.restored[content] {
+		if content := l.readFile(path); !l.user.written[string(content)] && !l.user.restored[string(content)] {
 			l.Fatalf("Volley keeps its own file %s for good", path)
 		}
 	}

@@ -77,9 +77,9 @@ func mustCompareAllRecords(spec *volleyv1.JobSpec, kept *dataset.KeptColumns) bo
 	isError := func(kind *finding.Kind) bool {
 		return finding.ActionFor(spec.GetWarningRules(), kind.New("", "")) == finding.Fail
 	}
-	namesKey := len(spec.GetSpace().GetMap().GetKeyColumns()) > 0
-	namesKept := kept != nil && kept.Names != nil
-	return (namesKey && isError(finding.KeyNotUnique)) || (namesKept && isError(finding.RowsNotJoinable))
+	checksKey := len(spec.GetSpace().GetMap().GetKeyColumns()) > 0 && isError(finding.KeyNotUnique)
+	checksKept := kept != nil && kept.Names != nil && isError(finding.RowsNotJoinable)
+	return checksKey || checksKept
 }
 
 // isNeverSent reports whether it is certain, before any node was asked, that tasks read local records in place.
