@@ -11,7 +11,7 @@ import pyarrow.parquet as pq
 import pytest
 
 import volley
-from volley._batches.buffers import array_to_vector, list_to_array, vector_to_array
+from volley._batches.buffers import array_to_vector, bytes_to_array, list_to_array, vector_to_array
 from volley._batches.part_file import PartFile
 from volley._batches.record_file import read_record_file
 from volley._batches.rows import Rows
@@ -52,6 +52,14 @@ def test_lists_are_converted_as_by_pyarrow(values, kind):
     column = list_to_array(values, kind)
     column.validate(full=True)
     assert column == pa.array(values, kind)
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("values", [[], [None], [memoryview(b"abc")[1:], b""], [None, b"a", *[None] * 8, memoryview(b"bc")]])
+def test_members_are_converted_as_by_pyarrow(values):
+    column = bytes_to_array(values, pa.binary())
+    column.validate(full=True)
+    assert column == pa.array(values, pa.binary())
 
 
 @pytest.mark.quick

@@ -26,11 +26,17 @@ def list_to_array(values: list[Any], kind: pa.DataType | None = None) -> pa.Arra
         return pa.array(values, kind)
     if own in _DTYPES:
         return vector_to_array(np.array(values, _DTYPES[own]))
-    encoded = list(map(str.encode, values)) if own == pa.string() else values
-    offsets = np.cumsum([0, *map(len, encoded)])
+    return bytes_to_array(list(map(str.encode, values)) if own == pa.string() else values, own)
+
+
+def bytes_to_array(values: list[Any], kind: pa.DataType) -> pa.Array:
+    """Return what `pyarrow.array` does for bytes, views of bytes and None, as binary values or as texts."""
+    present = [b"" if value is None else value for value in values] if None in values else values
+    offsets = np.cumsum([0, *map(len, present)])
     if offsets[-1] > _MAX_OFFSET:
         return pa.array(values, kind)
-    return pa.Array.from_buffers(own, len(values), [None, pa.py_buffer(offsets.astype("i4")), pa.py_buffer(b"".join(encoded))])
+    validity = None if present is values else pa.py_buffer(np.packbits([value is not None for value in values], bitorder="little"))
+    return pa.Array.from_buffers(kind, len(values), [validity, pa.py_buffer(offsets.astype("i4")), pa.py_buffer(b"".join(present))])
 
 
 def vector_to_array(vector: Any) -> pa.Array:

@@ -14,7 +14,7 @@ import numpy as np
 import pyarrow as pa
 
 from .._errors import VolleyError
-from .buffers import list_to_array, vector_to_array
+from .buffers import bytes_to_array, list_to_array, vector_to_array
 from .cell_files import PATHS_KEY, add_files, is_content, is_hidden
 from .json_columns import ValueType, cells_to_column, to_arrow_type, to_column
 from .parquet_cursor import ParquetCursor
@@ -183,8 +183,13 @@ class BatchReader:
         fields, done = [field for field in self._schema if field.name not in piece["partitions"]], 0
         while done < piece["count"]:
             samples = _split_samples(self._client.read(record=piece["record"] + done, count=piece["count"] - done))
-            yield len(samples), {field.name: pa.array([sample.get(field.name) for sample in samples], field.type) for field in fields}
+            yield len(samples), {field.name: _gather_member(samples, field) for field in fields}
             done += len(samples)
+
+
+def _gather_member(samples: list[dict[str, Any]], field: pa.Field) -> pa.Array:
+    values = [sample.get(field.name) for sample in samples]
+    return bytes_to_array(values, field.type) if field.type == pa.binary() else list_to_array(values, field.type)
 
 
 def _list_positions(reply: dict[str, Any], index_column: str) -> np.ndarray:
