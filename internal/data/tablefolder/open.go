@@ -10,6 +10,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/destination"
@@ -122,8 +123,10 @@ func readTableState(ctx context.Context, o *Options) (*Opened, error) {
 		return nil, err
 	}
 	var note ownerNote
-	_ = readNote(ctx, o.To, ownerFile, &note) // checkOwner has read it if it matters
-	if len(l.files) > 0 && note.Owner != nil && !note.isOwnedBy(o) {
+	if len(l.files) > 0 {
+		_ = readNote(ctx, o.To, ownerFile, &note) // checkOwner has read it if it matters
+	}
+	if note.Owner != nil && !note.isOwnedBy(o) {
 		opened.AdoptedFrom = note.Owner.describeJob(note.JobName)
 	}
 	opened.Inventory.OtherRows += rowsWithoutFiles
@@ -154,18 +157,21 @@ func Open(ctx context.Context, o Options) (*Opened, error) {
 	if err != nil {
 		return nil, err
 	}
-	removeOldMarkers(ctx, o.To)
 	opened.FolderID = fmt.Sprintf("%d-%.16s", time.Now().UnixMilli(), rand.Text())
+	var removal sync.WaitGroup
+	defer removal.Wait()
+	removal.Go(func() { removeOldMarkers(ctx, o.To, opened.FolderID) })
 	return opened, destination.Write(ctx, markerPath(o.To, opened.FolderID), destination.Options{}, func(io.Writer) error { return nil })
 }
 
 // removeOldMarkers ignores errors: markers are empty, and the next submit tries again.
-func removeOldMarkers(ctx context.Context, to string) {
+func removeOldMarkers(ctx context.Context, to, newID string) {
 	dir := destination.Join(to, receiptFolder)
 	entries, _ := destination.List(ctx, dir)
 	markers := slices.DeleteFunc(entries, func(e destination.Entry) bool {
 		id, isMarker := strings.CutSuffix(e.Name, markerSuffix)
-		return !isMarker || !folderIDPattern.MatchString(id) || e.Size > 0
+		isOurs := isMarker && folderIDPattern.MatchString(id) && e.Size == 0
+		return !isOurs || id == newID
 	})
 	for _, e := range markers[:max(len(markers)+1-keptMarkers, 0)] {
 		_ = destination.Remove(ctx, destination.Join(dir, e.Name))
