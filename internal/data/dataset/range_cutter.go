@@ -25,7 +25,9 @@ type rangeCutter struct {
 type rangeFragment struct {
 	after, through   string
 	hasStart, hasEnd bool
-	files            []listedFile
+	// isFirst says that no object comes before it.
+	isFirst bool
+	files   []listedFile
 }
 
 func newRangeCutter(divisor uint64) *rangeCutter {
@@ -33,7 +35,7 @@ func newRangeCutter(divisor uint64) *rangeCutter {
 }
 
 func (c *rangeCutter) addSpan(span remote.Span) {
-	f := &rangeFragment{after: span.After, hasStart: span.After == ""}
+	f := &rangeFragment{after: span.After, hasStart: span.After == "", isFirst: span.After == ""}
 	for _, o := range span.Objects {
 		f.files = append(f.files, fileOfObject(o))
 		if xxhash.Sum64String(o.Key)%c.divisor == 0 {
@@ -67,6 +69,20 @@ func (c *rangeCutter) addFragment(f *rangeFragment) {
 	}
 }
 
+// cutFirstRange makes a range of what is known of the first one, so that a job need not wait for the rest. A later run
+// compares those objects one by one.
+func (c *rangeCutter) cutFirstRange() {
+	for _, f := range c.byEnd {
+		if f.isFirst && len(f.files) > 0 {
+			c.complete = append(c.complete, f.files)
+			f.files = nil
+		}
+	}
+}
+
 func joinFragments(left, right *rangeFragment) *rangeFragment {
-	return &rangeFragment{after: left.after, hasStart: left.hasStart, through: right.through, hasEnd: right.hasEnd, files: append(left.files, right.files...)}
+	return &rangeFragment{
+		after: left.after, hasStart: left.hasStart, isFirst: left.isFirst,
+		through: right.through, hasEnd: right.hasEnd, files: append(left.files, right.files...),
+	}
 }

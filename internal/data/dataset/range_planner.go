@@ -66,6 +66,9 @@ func (p *rangePlanner) plan(ctx context.Context, adds bool, o UnitOptions) (*uni
 	for _, span := range p.stream.takeListedSpans(p.source.at.dir) { // more than enough for the first tasks
 		p.cutter.addSpan(span)
 	}
+	if isKnown && len(p.ranges) == 0 {
+		p.cutter.cutFirstRange()
+	}
 	for checked := 0; !p.isListed; {
 		for ; checked < len(p.ranges) && len(awaited) > 0; checked++ {
 			if err := p.visitKeys(ctx, p.ranges[checked].GetKeys(), o.Table, func(key uint64) { delete(awaited, key) }); err != nil {

@@ -64,6 +64,18 @@ func TestRangesDoNotDependOnTheListing(t *testing.T) {
 	}
 }
 
+func TestFirstRangeCanBeCutEarly(t *testing.T) {
+	t.Parallel()
+	c := newRangeCutter(1 << 60)
+	c.addSpan(remote.Span{After: "c", Objects: []remote.Object{{Key: "d"}}})
+	c.addSpan(remote.Span{Through: "a", Objects: []remote.Object{{Key: "a"}}})
+	c.cutFirstRange()
+	c.addSpan(remote.Span{After: "a", Through: "c", Objects: []remote.Object{{Key: "b"}}})
+	if len(c.complete) != 2 || len(c.complete[0]) != 1 || len(c.complete[1]) != 2 {
+		t.Errorf("got %v, want a, and then b and d", c.complete)
+	}
+}
+
 func TestShardChoice(t *testing.T) {
 	t.Parallel()
 	shard := func(name, etag string) *volleyv1.Unit {
