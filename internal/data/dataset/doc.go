@@ -60,5 +60,5 @@
 // for each sample, pass the coordinator at 12 MB/s, and take 24 GB there and in the table. A round of FollowParts holds
 // about seven bits for each record, or 900 MB. Those two bound a job (sharding.MaxRecordsInUnits). A later run reads a
 // run file of 50 MB, and no identities of unchanged shards. As loose objects, the same records need 10⁶ pages in every
-// run, or some five hours of one CPU, and 50 GB of names with the coordinator: at that size, use shards.
+// run, or some hours of one CPU, and 50 GB of names with the coordinator: at that size, use shards.
 package dataset
