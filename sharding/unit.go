@@ -14,3 +14,12 @@ func TasksOfUnit(u *volleyv1.Unit) uint64 {
 	}
 	return (u.GetRecords()-1)/u.GetRecordsPerTask() + 1
 }
+
+// RecordsOfGainedTask returns the records of one task of a unit that a job has gained.
+func RecordsOfGainedTask(u *volleyv1.Unit, task uint64) Run {
+	if u.GetRecordsPerTask() == 0 {
+		return Run{First: u.GetFirstRecord(), Count: u.GetRecords()}
+	}
+	skipped := min((task-u.GetFirstTask())*u.GetRecordsPerTask(), u.GetRecords())
+	return Run{First: u.GetFirstRecord() + skipped, Count: min(u.GetRecordsPerTask(), u.GetRecords()-skipped)}
+}

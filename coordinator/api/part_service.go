@@ -79,6 +79,7 @@ func (s *partService) sendRounds(ctx context.Context, w *watcher, job uint64, p 
 			progress.Size, progress.Blocks, ended = j.Size, j.Blocks(), j.TasksEnded()
 			progress.InputsChanged = j.HasChangedInput()
 			gained = state.GainedUnits(j)
+			run.HoldsBackRows = state.HoldsBackRows(j)
 		}); err != nil {
 			return err
 		}

@@ -20,8 +20,12 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// maxUnitBytes bounds a unit, which stays in the state.
-const maxUnitBytes = 256 << 10
+const (
+	// maxUnitBytes bounds a unit, which stays in the state.
+	maxUnitBytes = 256 << 10
+	// maxReceiptBytes bounds those of one call, which pass the journal.
+	maxReceiptBytes = 8 << 20
+)
 
 // unitService completes the records of maps that are planned by unit.
 type unitService struct {
@@ -34,9 +38,12 @@ type unitService struct {
 
 // AddUnits implements UnitService.
 func (s *unitService) AddUnits(ctx context.Context, req *volleyv1.AddUnitsRequest) (*volleyv1.AddUnitsResponse, error) {
-	op := &journalv1.AddUnits{AddedBefore: req.GetAddedBefore(), Units: req.GetUnits(), IsLast: req.GetIsLast()}
+	op := &journalv1.AddUnits{AddedBefore: req.GetAddedBefore(), Units: req.GetUnits(), IsLast: req.GetIsLast(), Receipts: req.GetReceipts()}
 	if err := request.ViewWholeJobFor(ctx, s.engine, request.ChangeJob, req.GetJobId(), func(_ *state.State, j *state.Job) { op.Job = j.ID }); err != nil {
 		return nil, err
+	}
+	if len(op.GetReceipts()) > maxReceiptBytes {
+		return nil, request.Invalid("receipts has %d bytes: at most %d are possible", len(op.GetReceipts()), maxReceiptBytes)
 	}
 	var digests [][]byte
 	for _, u := range req.GetUnits() {

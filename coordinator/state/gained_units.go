@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/data/inventory"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -91,6 +92,9 @@ func LacksUnits(j *Job) bool {
 	return j.records != nil && j.records.data.GetUnits().GetIsOpen() && !j.records.units.isListed
 }
 
+// HoldsBackRows is RunFacts.holds_back_rows.
+func HoldsBackRows(j *Job) bool { return LacksUnits(j) && j.records.data.GetUnits().GetHoldsBackRows() }
+
 // hasUnknownUnits reports whether a job does not know all its records yet.
 func hasUnknownUnits(j *Job) bool {
 	return LacksUnits(j) || (j.records != nil && uint64(len(j.records.units.list)) < j.records.data.GetUnits().GetUnread())
@@ -142,24 +146,75 @@ func addUnits(lc *jobLifecycle, op *journalv1.AddUnits) (Result, error) {
 	if err := checkGainedUnits(j.records, op.GetUnits()...); err != nil {
 		return Result{}, err
 	}
+	reused, err := listReusedRecords(j.records, op)
+	if err != nil {
+		return Result{}, err
+	}
 	j = lc.jobs.writable(j.ID)
-	added := sharding.Run{First: j.Size}
+	sizeBefore := j.Size
 	for _, u := range op.GetUnits() {
-		gainUnit(j.records, u, added.End())
-		added.Count += sharding.TasksOfUnit(u)
+		gainUnit(j.records, u, j.Size)
+		addTasksOfRange(lc, j, j.records.units.list[len(j.records.units.list)-1], reused)
 	}
-	j.Size = added.End()
+	j.records.reusedCount += reused.Len()
+	j.records.holdRows(op.GetReceipts())
 	j.records.units.isListed = op.GetIsLast()
-	switch {
-	case added.Count == 0:
-	case j.IsKeptWaiting() || j.UnsatisfiedDependencies() > 0:
-		lc.step.events.appendEvent(j, added, stateSubmitted, statePending, 0)
-	default:
-		lc.step.events.appendEvent(j, added, stateSubmitted, stateRunnable, 0)
-		j.ready.AddRange(added.First, added.Count)
-	}
 	lc.jobChanged(j)
-	return Result{Count: added.Count}, nil
+	return Result{Count: j.Size - sizeBefore}, nil
+}
+
+// listReusedRecords returns those for which new units come with receipts.
+func listReusedRecords(m *mapRecords, op *journalv1.AddUnits) (*sharding.Set, error) {
+	next := m.total()
+	end := next
+	for _, u := range op.GetUnits() {
+		end += u.GetRecords()
+	}
+	reused := new(sharding.Set)
+	isValid := true
+	err := inventory.EachReceipt(op.GetReceipts(), func(r inventory.ReceiptRun) {
+		isValid = isValid && next <= r.FirstRecord && r.FirstRecord < end && r.Records <= end-r.FirstRecord
+		if isValid {
+			reused.AddRange(r.FirstRecord, r.Records)
+			next = r.RecordRun().End()
+		}
+	})
+	if err != nil || !isValid {
+		return nil, fmt.Errorf("%w: the receipts are not those of the new records, in their order", ErrInvalid)
+	}
+	return reused, nil
+}
+
+// addTasksOfRange appends those of a unit that a job has just gained. A task whose records are all reused never runs.
+func addTasksOfRange(lc *jobLifecycle, j *Job, u *volleyv1.Unit, reused *sharding.Set) {
+	toRun := new(sharding.Set)
+	for range sharding.TasksOfUnit(u) {
+		task := j.Size
+		j.Size++
+		records := sharding.RecordsOfGainedTask(u, task)
+		done := slices.Collect(reused.RangesIn(records))
+		if len(done) == 1 && done[0] == records {
+			_, _, rec := j.writableRecord(task)
+			rec.setPhase(phaseReused)
+			rec.reason = j.internReason(reasonInTable, "")
+			j.succeeded++
+			j.skipped++
+			lc.step.events.appendEvent(j, sharding.Run{First: task, Count: 1}, stateSubmitted, stateSucceeded, 0)
+			continue
+		}
+		toRun.Add(task)
+		for _, run := range done {
+			j.records.done.Add(task, sharding.Run{First: run.First - records.First, Count: run.Count})
+		}
+	}
+	for tasks := range toRun.Ranges() {
+		if j.IsKeptWaiting() || j.UnsatisfiedDependencies() > 0 {
+			lc.step.events.appendEvent(j, tasks, stateSubmitted, statePending, 0)
+			continue
+		}
+		lc.step.events.appendEvent(j, tasks, stateSubmitted, stateRunnable, 0)
+		j.ready.AddRange(tasks.First, tasks.Count)
+	}
 }
 
 // readUnit gives the records of an unread shard their numbers, unless an earlier attempt has.

@@ -3,10 +3,14 @@
 package state
 
 import (
+	"slices"
 	"testing"
 
+	"github.com/volley-batch/volley/internal/data/inventory"
+	"github.com/volley-batch/volley/internal/data/rows"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // submitWithUnits returns a state whose job 1 has ten records in one task, and whatever the plan adds.
@@ -46,6 +50,29 @@ func TestOpenJobGainsRanges(t *testing.T) {
 	j = applyAndReread(t, s, add(2, true), nil, "").Job(1)
 	if j.AwaitsRecords() || j.RecordCounts().GetGrowing() {
 		t.Error("the job still grows after its listing")
+	}
+}
+
+func TestRangesComeWithTheRowsThatTheTableHas(t *testing.T) {
+	t.Parallel()
+	add := func(done ...sharding.Run) *journalv1.Entry {
+		op := &journalv1.AddUnits{Job: 1, Units: []*volleyv1.Unit{{Records: 10, RecordsPerTask: 4}, {Records: 5}}}
+		for _, run := range done {
+			op.Receipts = inventory.AppendReceipt(op.Receipts, inventory.ReceiptRun{FirstRecord: run.First, Receipt: rows.Receipt{Part: 7, Records: run.Count, Rows: 1}})
+		}
+		return &journalv1.Entry{Op: &journalv1.Entry_AddUnits{AddUnits: op}}
+	}
+	s := submitWithUnits(t, &volleyv1.UnitPlan{IsOpen: true, HoldsBackRows: true})
+	s = applyAndReread(t, s, add(sharding.Run{First: 9, Count: 2}), ErrInvalid, "not those of the new records")
+	s = applyAndReread(t, s, add(sharding.Run{First: 24, Count: 2}), ErrInvalid, "not those of the new records")
+	s = applyAndReread(t, s, add(sharding.Run{First: 12, Count: 2}, sharding.Run{First: 13, Count: 1}), ErrInvalid, "not those of the new records")
+	s = applyAndReread(t, s, add(sharding.Run{First: 10, Count: 2}, sharding.Run{First: 12, Count: 3}, sharding.Run{First: 20, Count: 5}), nil, "")
+	j := s.Job(1)
+	if j.Size != 5 || j.Counts().GetSkipped() != 2 || !j.taskSucceeded(1) || !j.taskSucceeded(4) || j.ready.Len() != 3 {
+		t.Errorf("tasks 1 and 4 of 5 should be done, and the counts are %v", j.Counts())
+	}
+	if done := j.DoneRecords(2); !slices.Equal(done, []sharding.Run{{Count: 1}}) || j.RecordCounts().GetReused() != 10 || !HoldsBackRows(j) {
+		t.Errorf("task 2 has done %v, and the job %v", done, j.RecordCounts())
 	}
 }
 

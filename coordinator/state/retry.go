@@ -28,6 +28,7 @@ const (
 	reasonStopped        = "Stopped by its worker"
 	reasonReleased       = "Not all ranks were ready in time"
 	reasonReused         = "Done before by job " // and its id
+	reasonInTable        = "The table has its rows"
 	reasonUnneeded       = "Not part of the last attempt"
 	// AWS Batch's reason for a container that ran out of memory.
 	reasonDeviceMemory = "OutOfMemoryError: GPU memory"

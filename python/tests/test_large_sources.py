@@ -226,14 +226,34 @@ def test_days_are_added_and_store_their_files(project):
     assert len(pd.read_parquet("output")) == 12 and len(os.listdir("thumbs")) == 11
 
 
-def test_trial_leaves_the_shards_to_the_tasks(project):
+@pytest.mark.parametrize("add", [False, True])
+def test_trial_leaves_the_shards_to_the_tasks(project, add):
     project.add_shards(12)
     assert len(project.run(head=7)) == 7
     for name in "105.tar", "108.tar", "110.tar":
         project.put_shard(name, project.shards[name] | {f"bad{name[:3]}": b"bad"})
-    assert len(set(project.run(errors="skip", maxFailures="10%"))) == 64 - 7
+    assert len(set(project.run(errors="skip", maxFailures="10%", add=add))) == 64 - 7
     assert project.bucket.bytes_read["~.tar"] == len(BALLAST)
     project.check_table()
+
+
+def test_added_source_finds_a_tried_record_that_has_moved(project):
+    project.add_shards(12)
+    options = {"columns": ["__key__", "jpg"], "key": "__key__"}
+    project.run(head=2, **options)
+    project.put_shard("110.tar", project.shards["110.tar"] | {"101-0": project.shards["101.tar"].pop("101-0")})
+    project.put_shard("101.tar", project.shards["101.tar"])
+    assert "101-0" not in project.run(add=True, **options)
+    project.check_table()
+
+
+@pytest.mark.parametrize("ending", ["tar", "parquet"])
+def test_one_slot_writes_the_rows_in_the_order_of_the_source(project, ending):
+    project.ending = ending
+    project.add_shards(64)
+    Path("label.py").write_text(SCRIPT.replace("concurrency=2", "concurrency=1"))
+    project.run()
+    assert list(pd.read_parquet("output")["__key__"]) == [key for name in sorted(project.shards) for key in project.shards[name]]
 
 
 def test_exact_and_unit_plans_share_rows(project):
@@ -362,44 +382,116 @@ def test_work_begins_during_the_listing_and_survives_a_kill(project):
     assert sorted(pd.read_parquet("output")["file"]) == [f"s3://photos/{name}" for name in names]
 
 
+class HeldListing:
+    """Holds the pages from a key on, while the context lasts."""
+
+    def __init__(self, bucket, first_key):
+        self.is_reached = threading.Event()
+        self._may_end = threading.Event()
+        self._first_key = first_key
+        bucket.before_listing = self._hold_page
+
+    def _hold_page(self, key):
+        if key >= self._first_key:
+            self.is_reached.set()
+            self._may_end.wait(150)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self._may_end.set()
+
+
+def put_days(project):
+    """So many objects that a second run begins before the last day is listed."""
+    for n in range(6 * MANY):
+        project.bucket.put(f"{n // 1000:03}/{n:06}.jpg", b"")
+    Path("label.py").write_text(SCRIPT.replace('photos = batch["jpg" if "jpg" in batch else "bytes"]', 'photos = batch["file"]'))
+
+
+def read_names():
+    return [url.removeprefix("s3://photos/") for url in sorted(pd.read_parquet("output")["file"])]
+
+
+def test_later_runs_work_during_the_listing_and_drop_rows_after_it(project):
+    put_days(project)
+    bucket = project.bucket
+    project.run(columns=["file"])
+    before = read_names()
+    bucket.put("003/003000.jpg", b"changed")
+    bucket.put("112/112500.jpg", b"changed")
+    bucket.put("113/new.jpg", b"")
+    del bucket.objects["004/004000.jpg"], bucket.objects["114/114000.jpg"]
+    with HeldListing(bucket, "124"):
+        script = project.start(columns=["file"])
+        wait_until(lambda: len(project.list_calls()) == 3)
+        wait_until(lambda: list(Path().glob("output/_volley/staged/*")))
+        script.send_signal(signal.SIGINT)
+        script.communicate()
+    wait_until(lambda: not is_anybody_in(Path.cwd()))
+    assert read_names() == before
+
+    project.lose_state()
+    bucket.put("125/late.jpg", b"")
+    again = project.run(columns=["file"])
+    assert "s3://photos/125/late.jpg" in again and len(again) < 4
+    assert "4 rows of the table will be dropped" in project.errors
+    assert read_names() == sorted(bucket.objects) and project.output.split() == [str(len(bucket.objects))]
+
+
+@pytest.mark.long
+def test_rows_that_were_held_back_are_not_doubled_by_an_added_source(project):
+    put_days(project)
+    project.run(columns=["file"])
+    with HeldListing(project.bucket, "124"):
+        script = project.start(factor=2, columns=["file"])
+        wait_until(lambda: list(Path().glob("output/_volley/staged/*")))
+        script.send_signal(signal.SIGINT)
+        script.communicate()
+    wait_until(lambda: not is_anybody_in(Path.cwd()))
+    project.bucket.put("more/1.jpg", b"")
+    project.run("s3://photos/more/", columns=["file"], add=True)
+    assert read_names() == sorted(project.bucket.objects)
+
+    del project.bucket.objects["120/120000.jpg"]
+    assert project.run(columns=["file"], add=True) == []
+    assert len(read_names()) == len(project.bucket.objects) + 1
+
+
+@pytest.mark.long
+def test_late_refusal_leaves_the_table_as_it_was(project):
+    put_days(project)
+    project.run(columns=["file"])
+    before = read_names()
+    project.bucket.objects = {f"x{name}": content for name, content in project.bucket.objects.items()}
+    project.run(status=1, columns=["file"], edition=2027)
+    assert "other-rows-dropped" in project.errors and read_names() == before
+
+
 @pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 8))])
 def test_history_of_listings(project, seed):
     """After a trial, each run is killed at some page of its listing, and the next one goes on."""
     chance = random.Random(seed)
     bucket = project.bucket
-    for n in range(2 * MANY):
-        bucket.put(f"{n // 100:03}/{n:05}.jpg", b"")
-    Path("label.py").write_text(SCRIPT.replace('photos = batch["jpg" if "jpg" in batch else "bytes"]', 'photos = batch["file"]'))
-    tried = project.run(columns=["file"], head=5)
-    kept = set(tried)
+    put_days(project)
+    kept = set(project.run(columns=["file"], head=5))
     for step in range(2):
-        is_held = threading.Event()
-        may_end = threading.Event()
-        last = f"{chance.randrange(100 if step else 380, 410):03}"
-
-        def hold_page(key, last=last, is_held=is_held, may_end=may_end):
-            if key[:3] <= last <= f"{int(key[:3]) + 10:03}":
-                is_held.set()
-                may_end.wait(150)
-
-        bucket.before_listing = hold_page
-        script = project.start(columns=["file"])
-        assert is_held.wait(150)
-        if step == 0:
-            wait_until(project.list_calls)
-        script.send_signal(chance.choice([signal.SIGKILL, signal.SIGINT]))
-        script.communicate()
-        may_end.set()
+        with HeldListing(bucket, f"{chance.randrange(60 if step else 118, 125):03}") as listing:
+            script = project.start(columns=["file"])
+            assert listing.is_reached.wait(150)
+            if step == 0:
+                wait_until(project.list_calls)
+            script.send_signal(chance.choice([signal.SIGKILL, signal.SIGINT]))
+            script.communicate()
         wait_until(lambda: not is_anybody_in(Path.cwd()))
         rows = pd.read_parquet("output")["file"]
         assert rows.is_unique and kept <= set(rows) and not kept & set(project.list_calls())
-        kept = set(rows)
         del bucket.objects[chance.choice(sorted(bucket.objects))]
-        bucket.put(f"{chance.randrange(400):03}/new{step}.jpg", b"")
+        bucket.put(f"{chance.randrange(126):03}/new{step}.jpg", b"")
 
-    bucket.before_listing = lambda key: None
     assert not kept & set(project.run(columns=["file"]))
-    assert sorted(pd.read_parquet("output")["file"]) == sorted(f"s3://photos/{name}" for name in bucket.objects)
+    assert read_names() == sorted(bucket.objects)
 
 
 @pytest.mark.long

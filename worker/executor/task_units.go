@@ -129,7 +129,7 @@ func openGainedUnit(ctx context.Context, s *Slot, t *Task) (_ *taskUnits, err er
 		return nil, err
 	}
 	if u.GetRecords() > 0 {
-		units.records = []sharding.Run{dataset.RecordsOfGainedTask(u, t.Index)}
+		units.records = []sharding.Run{sharding.RecordsOfGainedTask(u, t.Index)}
 	}
 	if u.GetError() != "" {
 		units.remarks = append(units.remarks, finding.DamagedFile.New(u.GetName(), u.GetName()+": "+u.GetError(), "count", "1"))

@@ -472,7 +472,10 @@ func (l *Launch) Start(ctx context.Context, plan *Plan) (Started, error) {
 	}
 	if started.Action == Submit {
 		l.addOwnJob(started.JobID)
-		l.feeder.start(ctx, l.Session.Client, j)
+		observer := l.launcher.Observer
+		l.feeder.start(ctx, submit.RangeAdder{
+			Client: l.Session.Client, Job: j, HasWork: plan.Reused < plan.Total, OnNote: observer.OnNote, OnWarnings: observer.OnWarnings,
+		})
 	}
 	if m := j.Spec.GetSpace().GetMap(); m.GetData().GetUnits() != nil && m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES {
 		started.MayLackRecords = started.Action != Submit

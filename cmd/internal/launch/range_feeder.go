@@ -23,13 +23,15 @@ type rangeFeeder struct {
 }
 
 // start does nothing unless the submitted job has UnitPlan.is_open.
-func (f *rangeFeeder) start(ctx context.Context, c *client.Client, j *submit.Job) {
+func (f *rangeFeeder) start(ctx context.Context, adder submit.RangeAdder) {
+	c := adder.Client
+	j := adder.Job
 	if !j.Spec.GetSpace().GetMap().GetData().GetUnits().GetIsOpen() {
 		return
 	}
 	ctx, f.cancel = context.WithCancel(ctx)
 	f.running.Go(func() {
-		err := submit.AddRanges(ctx, c, j)
+		err := adder.AddAll(ctx)
 		if err == nil || ctx.Err() != nil {
 			return
 		}

@@ -94,6 +94,9 @@ type Job struct {
 	dropsRegardlessOfKey bool
 	// keptRows is tablefolder.Opened.KeptRows.
 	keptRows uint64
+	// plannedUnits are those with which it is submitted. ranges is tablefolder.Opened.Ranges.
+	plannedUnits []*volleyv1.Unit
+	ranges       *tablefolder.RangeMatcher
 	// tableRuns serves the tables of the job and its steps.
 	tableRuns tablefolder.RunCache
 	// mayNeedProbe says that it runs on other machines, and so did an earlier job that it is compared with.

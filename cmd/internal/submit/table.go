@@ -104,7 +104,8 @@ func hasLatePath(spec *volleyv1.JobSpec) bool {
 // inventory of its submit.
 func reopenTable(ctx context.Context, c *client.Client, user string, j *Job) error {
 	spec := j.Spec
-	if !spec.GetResults().GetWrittenByTasks() || spec.GetDeferred() != nil || !companion.SeesTable(ctx, spec) {
+	hasUnits := spec.GetSpace().GetMap().GetData().GetUnits() != nil // only the submit can compare those
+	if !spec.GetResults().GetWrittenByTasks() || spec.GetDeferred() != nil || hasUnits || !companion.SeesTable(ctx, spec) {
 		return nil
 	}
 	wasOpened := spec.GetResults().GetFolderId() != ""
@@ -158,20 +159,33 @@ func (t tableOpener) openTable(ctx context.Context, spec *volleyv1.JobSpec) (war
 	if err := t.enterHistory(spec.GetResults(), opened.History); err != nil {
 		return nil, err
 	}
+	t.job.ranges = opened.Ranges
+	if opened.Ranges != nil { // a RangeAdder tells the rest
+		return warnings, nil
+	}
+	return append(warnings, t.warnOfRows(spec, opened)...), nil
+}
+
+// warnOfRows says what becomes of the rows of a table that the job does not reuse.
+func (t tableOpener) warnOfRows(spec *volleyv1.JobSpec, opened *tablefolder.Opened) []*volleyv1.Finding {
+	t.job.hasRowsOfOtherRecords = opened.History != nil && opened.History.OfOtherRecords > 0
 	t.job.dropsRegardlessOfKey = opened.WholeRows > 0
 	if h := opened.History; h != nil && (h.UnknownRows > 0 || h.HasResurfacedRows) {
 		t.job.dropsRegardlessOfKey = true
 	}
 	t.job.keptRows = opened.KeptRows
-	warnings = append(warnings, warnOfChangedParts(o.To, opened)...)
+	warnings := warnOfChangedParts(spec.GetResults().GetTo(), opened)
 	warnings = finding.Append(warnings, t.warnOfDrop(spec, opened))
-	return append(warnings, warnOfTable(spec, opened.History)...), nil
+	return append(warnings, warnOfTable(spec, opened.History)...)
 }
 
 // warnOfDrop returns nil if no rows are dropped, or only such as the job's plan tells of.
 func (t tableOpener) warnOfDrop(spec *volleyv1.JobSpec, opened *tablefolder.Opened) *volleyv1.Finding {
 	published := opened.Inventory.PublishedRows()
-	rows := published - min(spec.GetResults().GetHistory().GetStayingRows(), published)
+	rows := published
+	if opened.History != nil {
+		rows -= min(opened.History.StayingRows, published)
+	}
 	hasFinalRecords := spec.GetDeferred().GetRecords() == nil
 	isLoss := hasFinalRecords && losesOtherRows(spec.GetResults(), opened.History, published)
 	// A merged file has the rows of many runs, and all of them leave with it.
@@ -238,7 +252,6 @@ func (t tableOpener) enterHistory(table *volleyv1.ResultTable, h *tablefolder.Hi
 	if h == nil {
 		return nil
 	}
-	t.job.hasRowsOfOtherRecords = h.OfOtherRecords > 0
 	table.History = &volleyv1.TableHistory{StayingRows: h.StayingRows, UnknownRows: h.UnknownRows}
 	if !t.reuses || t.job.options.Stored {
 		return nil

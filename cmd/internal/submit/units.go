@@ -3,12 +3,9 @@
 package submit
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/volley-batch/volley/client"
@@ -16,7 +13,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/tablefolder"
 	"github.com/volley-batch/volley/internal/job/jobfile"
-	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -24,11 +21,6 @@ import (
 const (
 	// progressInterval is the time before the first line about a listing, and between two.
 	progressInterval = 5 * time.Second
-	// A call adds up to rangesPerCall units. It waits for them at most for rangeDelay, and one unit more.
-	rangesPerCall = 16
-	rangeDelay    = 250 * time.Millisecond
-	// listingPause leaves the CPUs to the start of the first tasks, whose records last for much longer.
-	listingPause = time.Second
 	// So many tasks of a job without `concurrency` are taken to run at once.
 	slotsOfMachine = 8
 	slotsOfCluster = 64
@@ -42,6 +34,8 @@ func planUnits(ctx context.Context, t tableOpener, spec *volleyv1.JobSpec, notes
 		o.Slots = slotsOfCluster
 	}
 	o.Slots = cmp.Or(spec.GetConcurrency(), o.Slots)
+	refusesDrops := finding.ActionFor(spec.GetWarningRules(), finding.RowsDropped.New(spec.GetResults().GetTo(), "")) == finding.Fail
+	o.NeedsAllRecords = refusesDrops || j.submission.KeepDone || spec.GetProvenance().GetAccept()
 	units, warnings, err := j.Data.PlanUnits(ctx, spec, o)
 	if err != nil {
 		return nil, &sourceError{err}
@@ -53,6 +47,7 @@ func planUnits(ctx context.Context, t tableOpener, spec *volleyv1.JobSpec, notes
 		spec.Results.Adds = true // the rows of their records stay
 	}
 	j.listBlobs()
+	j.plannedUnits = units
 	return dataset.SpecWithUnits(spec, units), nil
 }
 
@@ -100,48 +95,4 @@ func publishLastJob(ctx context.Context, t tableOpener, spec *volleyv1.JobSpec) 
 		defer tablefolder.LockFolder(table.GetTo())()
 		_ = companion.PublishParts(ctx, t.client, job.GetId(), nil)
 	}
-}
-
-// AddRanges gives a submitted job the rest of its source while that is being listed, and returns when it has all.
-func AddRanges(ctx context.Context, c *client.Client, j *Job) error {
-	if err := clock.Sleep(ctx, listingPause); err != nil {
-		return err
-	}
-	for added := uint64(0); ; {
-		req := &volleyv1.AddUnitsRequest{JobId: j.Response.GetJobId(), AddedBefore: added}
-		var blobs []client.Blob
-		for began := time.Now(); len(req.GetUnits()) < rangesPerCall && time.Since(began) < rangeDelay; {
-			u, err := j.Data.NextRange(ctx)
-			if errors.Is(err, io.EOF) {
-				req.IsLast = true
-				break
-			}
-			if err != nil {
-				return &client.Error{Kind: client.Invalid, Msg: err.Error()}
-			}
-			req.Units = append(req.Units, u.Unit)
-			more, err := takeBlobs(u)
-			if err != nil {
-				return err
-			}
-			blobs = append(blobs, more...)
-		}
-		if err := c.AddUnits(ctx, req, blobs); err != nil || req.GetIsLast() {
-			return err
-		}
-		added += uint64(len(req.GetUnits()))
-	}
-}
-
-// takeBlobs closes a range, and returns its blobs in memory.
-func takeBlobs(u *dataset.BuiltUnit) (blobs []client.Blob, _ error) {
-	defer u.Close()
-	for _, digest := range dataset.BlobsOfUnit(u.Unit) {
-		content, err := u.ReadBlob(digest)
-		if err != nil {
-			return nil, err
-		}
-		blobs = append(blobs, client.Blob{Digest: digest, Content: io.NewSectionReader(bytes.NewReader(content), 0, int64(len(content)))})
-	}
-	return blobs, nil
 }

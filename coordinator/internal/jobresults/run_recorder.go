@@ -25,6 +25,9 @@ const unitsPerMessage = 4096
 
 // RunRecorder makes FollowPartsResponse.run for one PartFollower. Its methods do nothing on nil.
 type RunRecorder struct {
+	// HoldsBackRows is for the facts of the next round. It must not be newer than the units of that.
+	HoldsBackRows bool
+
 	engine request.Engine
 	blobs  dataset.Blobs
 	layout *sharding.Layout
@@ -125,7 +128,7 @@ func (r *RunRecorder) noteFacts(j *state.Job) {
 	}
 	r.facts = &volleyv1.RunFacts{
 		CreatedAt: j.Created, StartedAt: j.Started, SeenAt: cmp.Or(j.Stopped, time.Now().UnixMilli()),
-		Reuses: j.RecordCounts().GetReused() > 0, IsFresh: !j.WasSubmittedWithReuse(),
+		Reuses: j.RecordCounts().GetReused() > 0, IsFresh: !j.WasSubmittedWithReuse(), HoldsBackRows: r.HoldsBackRows,
 	}
 	if !proto.Equal(all, r.sentFacts) {
 		r.sentFacts = proto.CloneOf(all)

@@ -36,7 +36,16 @@ func planUnits(ctx context.Context, pl *Planner, out *plan, now *comparison, job
 	if units.GetIsOpen() {
 		r.Reasons = append([]string{"more follow while the source is listed"}, r.Reasons...)
 	}
-	return countDroppedRows(ctx, pl.maps.blobs, out, now)
+	if !units.GetHoldsBackRows() {
+		return countDroppedRows(ctx, pl.maps.blobs, out, now)
+	}
+	units.ReusedRuns = nil // the submit matches the other records, and counts the dropped rows in the end
+	for _, run := range now.runs {
+		if runRules.Decide(runCase{now, run}).Then != noRowsCount {
+			units.ReusedRuns = append(units.ReusedRuns, run.GetFacts().GetCreatedAt())
+		}
+	}
+	return nil
 }
 
 // haveSameUnits reports whether two maps are over the same source in the same way. Which units each has read itself

@@ -151,6 +151,7 @@ func (b *Built) NextRange(ctx context.Context) (*BuiltUnit, error) {
 	u, err := ranges.nextRange(ctx)
 	if err == nil {
 		u.RecordsPerTask = NewShardCutter(ranges.source.m, ranges.objects, nil).rows
+		u.IsInTable = ranges.isInTable(u.Unit)
 	}
 	return u, err
 }

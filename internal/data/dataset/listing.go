@@ -72,6 +72,7 @@ func listFiles(ctx context.Context, dir string, m *volleyv1.Map) (listing, error
 
 // listNames joins the files of several names, each of which must have some.
 func listNames(ctx context.Context, dir string, m *volleyv1.Map, names []string) (listing, error) {
+	noteNames(ctx, len(names))
 	all, err := listName(ctx, dir, m, names[0], true)
 	var mu sync.Mutex // guards all, err and failedAt
 	failedAt := 0

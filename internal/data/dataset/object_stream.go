@@ -4,14 +4,12 @@ package dataset
 
 import (
 	"context"
-	"errors"
-	"io"
+	"maps"
 	"math"
 	"slices"
-	"strings"
+	"sync"
 
 	"github.com/volley-batch/volley/internal/data/dataset/remote"
-	"github.com/volley-batch/volley/internal/data/litter"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -20,44 +18,53 @@ const (
 	minStreamedObjects = 20_000
 	// minListedForHead is how many objects decide the format of a source with BuildOptions.FirstRecords.
 	minListedForHead = 1000
+	// maxStreamedNames is how many patterns or URLs a list may have. Each paused one holds some pages.
+	maxStreamedNames = 256
 )
 
-// objectStream is the listing of a pattern in S3, which pauses once it has enough objects to tell what the records are.
+// objectStream is the listing of a source in S3, which pauses once it has enough objects to tell what the records are.
 type objectStream struct {
 	// enough is that number. With wantsFirst only the objects with the lowest keys count.
 	enough     int
 	wantsFirst bool
 
-	pattern string
-	stream  *remote.Stream
-	// spans were listed and not yet taken.
-	spans      []remote.Span
-	isComplete bool
+	// mu guards what follows while the names of a list are looked up.
+	mu        sync.Mutex
+	byPattern map[string]*patternStream
+	// names is how many the source has. They share `enough`.
+	names int
 }
 
 type objectStreamKey struct{}
 
 // listSource is listFiles for Build. If it returns a stream, the listing has only some objects of that.
 func listSource(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions) (listing, *objectStream, error) {
-	s := &objectStream{enough: int(limitOr(o.StreamObjects, minStreamedObjects))}
+	s := &objectStream{enough: int(limitOr(o.StreamObjects, minStreamedObjects)), byPattern: map[string]*patternStream{}, names: 1}
 	isOneName := m.GetOverList() == "" && !numberRange.MatchString(m.GetOver())
 	switch {
 	case isOneName && o.FirstRecords > 0:
 		s.enough = int(min(o.FirstRecords, math.MaxInt32)) + minListedForHead
 		s.wantsFirst = true
-	case !isOneName || !fitsUnits(m, o):
+	case !fitsUnits(m, o):
 		found, err := listFiles(ctx, dir, m)
 		return found, nil, err
 	}
 	ctx = context.WithValue(ctx, objectStreamKey{}, s)
 	found, err := listFiles(ctx, dir, m)
+	if err == nil && s.isPaused() && s.names > 1 && s.countListed() < s.enough { // some names were short of their share
+		s.enough *= s.names
+		found, err = listFiles(ctx, dir, m)
+		s.enough /= s.names
+	}
 	isDecided := slices.Contains([]volleyv1.MapFormat{formatFiles, formatSamples, formatParquet}, found.format)
+	isLarge := !s.wantsFirst && s.names <= maxStreamedNames && s.countListed() >= s.enough
 	switch {
-	case err != nil, !s.isPaused():
-	case s.wantsFirst && isDecided: // tables of text may be the first few among other files
-	case !s.wantsFirst && found.format == formatFiles && o.MayPlanUnits(false):
+	case !s.isPaused():
+	case err != nil && s.names == 1:
+	case err == nil && s.wantsFirst && isDecided: // tables of text may be the first few among other files
+	case err == nil && isLarge && found.format == formatFiles && o.MayPlanUnits(false):
 		return found, s, nil
-	default:
+	default: // the first objects of several names may also be of other kinds than all of them
 		s.enough = 0
 		found, err = listFiles(ctx, dir, m)
 	}
@@ -65,86 +72,72 @@ func listSource(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions
 	return found, nil, err
 }
 
+// noteNames tells the stream of listSource, if any, that a list with so many is about to be looked up.
+func noteNames(ctx context.Context, count int) {
+	if s, _ := ctx.Value(objectStreamKey{}).(*objectStream); s != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.names = max(s.names, count)
+	}
+}
+
 // listObjects is remote.List, or takes the objects from the stream of listSource.
 func listObjects(ctx context.Context, pattern string) ([]remote.Object, error) {
 	s, _ := ctx.Value(objectStreamKey{}).(*objectStream)
-	if s != nil && s.stream == nil {
-		s.pattern = pattern
-		s.stream = remote.OpenStream(ctx, pattern)
-	}
-	if s == nil || s.stream == nil || s.pattern != pattern {
+	if s == nil {
 		return remote.List(ctx, pattern)
 	}
-	objects, err := s.listEnough()
-	if remote.NeedsList(err) || (err == nil && len(objects) == 0) { // List also says what the bucket has instead
-		s.close()
-		s.stream = nil
-		s.spans = nil
+	p, enough := s.findPattern(pattern)
+	if p == nil {
 		return remote.List(ctx, pattern)
 	}
-	return objects, err
+	return p.listEnough(ctx, enough, s.wantsFirst)
 }
 
-func (s *objectStream) isPaused() bool { return s.stream != nil && !s.isComplete }
+// findPattern returns its listing and its share of `enough`. If the source has too many names, it makes no further listing.
+func (s *objectStream) findPattern(pattern string) (p *patternStream, enough int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.names > maxStreamedNames {
+		return s.byPattern[pattern], 0
+	}
+	if s.byPattern[pattern] == nil {
+		s.byPattern[pattern] = &patternStream{pattern: pattern}
+	}
+	return s.byPattern[pattern], (s.enough + s.names - 1) / s.names
+}
 
-// listEnough returns the objects so far in the order of their keys, once there are enough. With enough 0 it lists all.
-func (s *objectStream) listEnough() ([]remote.Object, error) {
-	count := 0
-	for !s.isComplete && (s.enough == 0 || count < s.enough) {
-		span, err := s.stream.Next()
-		s.isComplete = errors.Is(err, io.EOF)
-		switch {
-		case s.isComplete:
-		case err != nil:
-			return nil, err
-		case s.wantsFirst:
-			s.spans = append(s.spans, span)
-			count = len(s.joinSpans())
-		default:
-			s.spans = append(s.spans, span)
+func (s *objectStream) isPaused() bool {
+	return slices.ContainsFunc(s.listPatterns(), func(p *patternStream) bool { return !p.isComplete })
+}
+
+func (s *objectStream) countListed() (count int) {
+	for _, p := range s.byPattern {
+		for _, span := range p.spans {
 			count += len(span.Objects)
 		}
 	}
-	return s.joinSpans(), nil
+	return count
 }
 
-// joinSpans returns their objects. With wantsFirst it stops at the first range that is not listed yet.
-func (s *objectStream) joinSpans() (objects []remote.Object) {
-	slices.SortFunc(s.spans, func(a, b remote.Span) int { return strings.Compare(a.After, b.After) })
-	for i, span := range s.spans {
-		if s.wantsFirst && i > 0 && span.After != s.spans[i-1].Through {
-			break
+// listPatterns returns those that have objects, in the order of their texts.
+func (s *objectStream) listPatterns() (patterns []*patternStream) {
+	for _, text := range slices.Sorted(maps.Keys(s.byPattern)) {
+		if p := s.byPattern[text]; p.hasObjects {
+			patterns = append(patterns, p)
 		}
-		objects = append(objects, span.Objects...)
 	}
-	return objects
+	return patterns
 }
 
-// takeListedSpans returns those from before the pause, without litter.
-func (s *objectStream) takeListedSpans(dir string) (spans []remote.Span) {
-	for _, span := range s.spans {
-		spans = append(spans, s.dropLitter(span, dir))
-	}
-	s.spans = nil
-	return spans
-}
-
-// nextSpan lists on. It returns each further span once, without litter, and then io.EOF.
-func (s *objectStream) nextSpan(dir string) (remote.Span, error) {
-	span, err := s.stream.Next()
-	return s.dropLitter(span, dir), err
-}
-
-func (s *objectStream) dropLitter(span remote.Span, dir string) remote.Span {
-	if !asksForLitter(dir, s.pattern) {
-		span.Objects = slices.DeleteFunc(span.Objects, func(o remote.Object) bool { return litter.IsIn(o.Key) })
-	}
-	return span
-}
-
-// close accepts nil.
+// close accepts nil. It may be called from any goroutine once listSource has returned.
 func (s *objectStream) close() {
-	if s != nil && s.stream != nil {
-		s.stream.Close()
+	if s == nil {
+		return
+	}
+	for _, p := range s.byPattern {
+		if p.stream != nil {
+			p.stream.Close()
+		}
 	}
 }

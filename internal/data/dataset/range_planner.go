@@ -10,20 +10,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/data/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// maxAwaitedPieces bounds the keys of a table that a listing looks for: those of some trials, or of a small folder.
-// To find more, it would hardly be shorter than a complete one.
-const maxAwaitedPieces = 4
-
-// maxRelistedObjects is about as many as an exact plan can have.
-const maxRelistedObjects = 1 << 23
+// exactPlanFactor times as many objects as make a source large are listed before a job with earlier rows begins. That
+// takes a fraction of a second, and gives sources of middle size their exact counts.
+const exactPlanFactor = 5
 
 // rangePlanner is the part of a unitPlanner for loose objects.
 type rangePlanner struct {
@@ -33,14 +28,15 @@ type rangePlanner struct {
 	example *volleyv1.DataSet
 
 	stream *objectStream
-	cutter *rangeCutter
+	// unfinished are the patterns whose ranges were not all taken.
+	unfinished []*rangeSource
 	// ranges are those that a plan has, and objects counts all that were cut.
-	ranges   []*volleyv1.Unit
-	objects  uint64
-	isListed bool
-	// cutKeys are hashes of the keys of the first maxRelistedObjects that were cut: see listAgain.
-	cutKeys     []uint64
-	hasRelisted bool
+	ranges  []*volleyv1.Unit
+	objects uint64
+	// exactObjects: see exactPlanFactor.
+	exactObjects uint64
+	// tablePieces is TableNotes.Pieces of the last plan.
+	tablePieces map[string]bool
 	// checksKinds says that the endings of the objects have decided the format.
 	checksKinds bool
 	firstKey    string
@@ -50,7 +46,8 @@ type rangePlanner struct {
 func newRangePlanner(b *builder, store *unitStore) (*rangePlanner, error) {
 	p := &rangePlanner{source: unitSource{m: proto.CloneOf(b.m), at: b.at}, store: store, example: b.data, stream: b.stream}
 	p.source.m.Format = formatFiles
-	p.cutter = newRangeCutter(uint64(limitOr(b.o.RangeObjects, rangeDivisor)))
+	p.unfinished = newRangeSources(b.stream, b.at.dir, uint64(limitOr(b.o.RangeObjects, rangeDivisor)))
+	p.exactObjects = exactPlanFactor * uint64(limitOr(b.o.StreamObjects, minStreamedObjects))
 	p.checksKinds = b.m.GetFormat() == formatAuto
 	p.firstKey = b.found.at(0).name
 	if comparesKept := b.o.Kept != nil && b.o.Kept.Names != nil; !comparesKept {
@@ -59,26 +56,16 @@ func newRangePlanner(b *builder, store *unitStore) (*rangePlanner, error) {
 	return p, b.build(table.Options{}, false)
 }
 
-// plan lists until no further object can have a row in the table. So a job knows all rows that it keeps, replaces and
-// drops before it starts, and it drops those of objects that are gone only after a complete listing.
+// plan lists until the job may begin.
 func (p *rangePlanner) plan(ctx context.Context, adds bool, o UnitOptions) (*unitPlan, error) {
-	awaited, isKnown := p.readKeysOfTable(ctx, adds, o.Table)
-	for _, span := range p.stream.takeListedSpans(p.source.at.dir) { // more than enough for the first tasks
-		p.cutter.addSpan(span)
+	now := proto.CloneOf(p.source.m)
+	now.Data = p.example
+	start := chooseStart(newStartCase(now, adds, o))
+	p.tablePieces = o.Table.Pieces
+	if start == startAtOnce && len(p.ranges) == 0 {
+		p.unfinished[0].cutter.cutFirstRange()
 	}
-	if isKnown && len(p.ranges) == 0 {
-		p.cutter.cutFirstRange()
-	}
-	for checked := 0; !p.isListed; {
-		for ; checked < len(p.ranges) && len(awaited) > 0; checked++ {
-			if err := p.visitKeys(ctx, p.ranges[checked].GetKeys(), o.Table, func(key uint64) { delete(awaited, key) }); err != nil {
-				return nil, err
-			}
-		}
-		hasAllRows := isKnown && len(awaited) == 0
-		if hasAllRows && len(p.ranges) > 0 && len(p.cutter.complete) == 0 {
-			break
-		}
+	for len(p.unfinished) > 0 && !p.mayBegin(start) {
 		if err := p.addRange(ctx); err != nil {
 			return nil, err
 		}
@@ -86,55 +73,26 @@ func (p *rangePlanner) plan(ctx context.Context, adds bool, o UnitOptions) (*uni
 	}
 	slices.SortFunc(p.ranges, func(a, b *volleyv1.Unit) int { return strings.Compare(a.GetName(), b.GetName()) })
 	plan := &unitPlan{data: proto.CloneOf(p.example), list: proto.CloneOf(&volleyv1.UnitList{Units: p.ranges})}
-	if p.isListed {
+	if len(p.unfinished) == 0 {
 		plan.listed = p.ranges
+	} else {
+		plan.holdsBackRows = start == startSoon
 	}
 	return plan, nil
 }
 
-// readKeysOfTable returns those of the records for which the table may have rows that concern the job. isKnown is false
-// if it cannot tell, or if they are too many.
-func (p *rangePlanner) readKeysOfTable(ctx context.Context, adds bool, notes TableNotes) (keys map[uint64]bool, isKnown bool) {
-	now := proto.CloneOf(p.source.m)
-	now.Data = p.example
-	var pieces []*volleyv1.IdentityPiece
-	isTaken := map[string]bool{}
-	for _, run := range notes.Runs {
-		if adds && AreUnrelated(now, run.Map, adds) {
-			continue
-		}
-		for _, piece := range KeysOf(run.Map.GetData()) {
-			if !isTaken[string(piece.GetDigest())] {
-				isTaken[string(piece.GetDigest())] = true
-				pieces = append(pieces, piece)
-			}
-		}
+func (p *rangePlanner) mayBegin(start jobStart) bool {
+	switch start {
+	case startAtOnce: // with all that is at hand, which is more than enough for the first tasks
+		return len(p.ranges) > 0 && !p.unfinished[0].hasRange()
+	case startSoon:
+		return p.objects >= p.exactObjects
+	default:
+		return false
 	}
-	if notes.HasUnknownRows || len(pieces) > maxAwaitedPieces {
-		return nil, false
-	}
-	keys = map[uint64]bool{}
-	if err := p.visitKeys(ctx, pieces, notes, func(key uint64) { keys[key] = true }); err != nil {
-		return nil, false
-	}
-	return keys, true
 }
 
-func (p *rangePlanner) visitKeys(ctx context.Context, pieces []*volleyv1.IdentityPiece, notes TableNotes, visit func(key uint64)) error {
-	for _, piece := range pieces {
-		content, err := p.store.readPiece(ctx, piece, notes)
-		if err != nil {
-			return err
-		}
-		keys, _ := IdentitiesInPiece(piece, content) // its digest was right
-		for _, key := range keys {
-			visit(key)
-		}
-	}
-	return nil
-}
-
-// addRange adds the next one to the plan, or sets isListed.
+// addRange adds the next one to the plan, if there is any.
 func (p *rangePlanner) addRange(ctx context.Context) error {
 	u, err := p.nextRange(ctx)
 	if errors.Is(err, io.EOF) {
@@ -144,52 +102,34 @@ func (p *rangePlanner) addRange(ctx context.Context) error {
 		return err
 	}
 	p.ranges = append(p.ranges, u.Unit)
-	return p.store.keep(u)
+	return p.store.takeUnit(u)
 }
 
 // nextRange lists on until a range is complete. It returns io.EOF after the last.
 func (p *rangePlanner) nextRange(ctx context.Context) (*BuiltUnit, error) {
 	defer context.AfterFunc(ctx, p.stream.close)()
-	for len(p.cutter.complete) == 0 {
-		span, err := p.stream.nextSpan(p.source.at.dir)
-		if errors.Is(err, io.EOF) || p.hasRelisted {
-			p.isListed = true
-			return nil, io.EOF
-		}
-		if errors.Is(err, remote.ErrNoRanges) && p.objects <= maxRelistedObjects {
-			span, err = p.listAgain(ctx)
+	for len(p.unfinished) > 0 {
+		files, err := p.unfinished[0].nextRange(ctx)
+		if errors.Is(err, io.EOF) {
+			p.unfinished = p.unfinished[1:]
+			continue
 		}
 		if err != nil {
-			return nil, cmp.Or(context.Cause(ctx), overError(p.source.m.GetOver(), "%v", err))
+			return nil, cmp.Or(context.Cause(ctx), overError(p.unfinished[0].stream.pattern, "%v", err))
 		}
-		p.cutter.addSpan(span)
-	}
-	files := p.cutter.complete[0]
-	p.cutter.complete = slices.Delete(p.cutter.complete, 0, 1)
-	if err := p.checkKinds(files); err != nil {
-		return nil, err
-	}
-	p.objects += uint64(len(files))
-	if p.objects <= maxRelistedObjects {
-		for _, f := range files {
-			p.cutKeys = append(p.cutKeys, xxhash.Sum64String(f.name))
+		if err := p.checkKinds(files); err != nil {
+			return nil, err
 		}
+		p.objects += uint64(len(files))
+		return p.source.buildRange(ctx, files)
 	}
-	return p.source.buildRange(ctx, files)
+	return nil, io.EOF
 }
 
-// listAgain is for a server that turns out to list in an order of its own, as gateways to file systems do. It starts a
-// new cutter, and returns all objects that no range has yet.
-func (p *rangePlanner) listAgain(ctx context.Context) (remote.Span, error) {
-	objects, err := remote.List(ctx, p.stream.pattern)
-	slices.Sort(p.cutKeys)
-	objects = slices.DeleteFunc(objects, func(o remote.Object) bool {
-		_, isCut := slices.BinarySearch(p.cutKeys, xxhash.Sum64String(o.Key))
-		return isCut
-	})
-	p.cutter = newRangeCutter(p.cutter.divisor)
-	p.hasRelisted = err == nil
-	return p.stream.dropLitter(remote.Span{Objects: objects}, p.source.at.dir), err
+// isInTable reports whether the table has all pieces of a range.
+func (p *rangePlanner) isInTable(u *volleyv1.Unit) bool {
+	isMissing := func(piece *volleyv1.IdentityPiece) bool { return !p.tablePieces[string(piece.GetDigest())] }
+	return !slices.ContainsFunc(slices.Concat(u.GetIdentities(), u.GetKeys()), isMissing)
 }
 
 // checkKinds refuses Parquet or tar among loose objects, as an exact plan does.

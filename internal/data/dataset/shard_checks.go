@@ -90,3 +90,31 @@ func compareKeys(described *builder, units []*volleyv1.Unit, read pieceSource) e
 	described.warnings = b.warnings
 	return nil
 }
+
+// hasTriedKeys reports whether the first units of a list have all of shardChoice.triedKeys, or no shard is unread.
+func hasTriedKeys(ctx context.Context, list *volleyv1.UnitList, choice *shardChoice, read pieceSource) bool {
+	if len(list.GetUnread()) == 0 {
+		return true
+	}
+	missing := map[uint64]bool{}
+	visitKeys := func(pieces []*volleyv1.IdentityPiece, visit func(key uint64)) error {
+		for _, piece := range pieces {
+			content, err := read(ctx, piece)
+			if err != nil {
+				return err
+			}
+			keys, _ := IdentitiesInPiece(piece, content) // its digest was right
+			for _, key := range keys {
+				visit(key)
+			}
+		}
+		return nil
+	}
+	err := visitKeys(choice.triedKeys, func(key uint64) { missing[key] = true })
+	for _, u := range list.GetUnits()[:min(len(list.GetUnits()), maxShardsWithComparedKeys)] {
+		if err == nil && len(missing) > 0 {
+			err = visitKeys(u.GetKeys(), func(key uint64) { delete(missing, key) })
+		}
+	}
+	return err == nil && len(missing) == 0
+}

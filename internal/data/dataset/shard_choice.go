@@ -33,6 +33,8 @@ type shardChoice struct {
 	lastReadable map[string]*volleyv1.Unit
 	// triedRecords is how many of the source's first records a trial has done.
 	triedRecords uint64
+	// triedKeys are those of such trials if the job adds. Their rows stay unless the job knows that it has these keys.
+	triedKeys []*volleyv1.IdentityPiece
 }
 
 func newShardChoice(source unitSource, adds bool, shards []*volleyv1.Unit, notes TableNotes) *shardChoice {
@@ -67,8 +69,11 @@ func newShardChoice(source unitSource, adds bool, shards []*volleyv1.Unit, notes
 		if hasOtherKeys || (hasOtherColumns && !adds) {
 			continue
 		}
-		if run.IsTrial && run.Map.GetOver() == m.GetOver() && !adds { // in another place, its few rows would just be dropped
+		if run.IsTrial && run.Map.GetOver() == m.GetOver() {
 			c.triedRecords = max(c.triedRecords, run.Map.GetData().GetRecords())
+			if adds { // otherwise the few rows of records that have moved are just dropped
+				c.triedKeys = append(c.triedKeys, KeysOf(run.Map.GetData())...)
+			}
 			continue
 		}
 		c.mayBeAnywhere = c.mayBeAnywhere || len(run.Units) == 0
@@ -124,9 +129,14 @@ func AreUnrelated(now, was *volleyv1.Map, adds bool) bool {
 	if now.GetFormat() != formatFiles && mayRecordsMove(now, adds) {
 		return false
 	}
-	a := cutBeforeWildcard(now.GetOver())
-	b := cutBeforeWildcard(was.GetOver())
-	return !strings.HasPrefix(a, b) && !strings.HasPrefix(b, a)
+	return !mayOverlap(now.GetOver(), was.GetOver())
+}
+
+// mayOverlap is false if two patterns begin differently.
+func mayOverlap(a, b string) bool {
+	a = cutBeforeWildcard(a)
+	b = cutBeforeWildcard(b)
+	return strings.HasPrefix(a, b) || strings.HasPrefix(b, a)
 }
 
 func cutBeforeWildcard(over string) string { return over[:strings.IndexAny(over+"*", `*?[{\`)] }

@@ -47,6 +47,8 @@ type shardPlanner struct {
 	store  *unitStore
 	// shards are all, as unread units.
 	shards []*volleyv1.Unit
+	// samples are those of them that chooseSamples has returned.
+	samples map[shardVersion]*volleyv1.Unit
 
 	// mu guards what follows while shards are read side by side.
 	mu sync.Mutex
@@ -72,7 +74,7 @@ func newShardPlanner(b *builder, options table.Options, store *unitStore) (*shar
 	p := &shardPlanner{
 		source: unitSource{m: proto.CloneOf(b.m), at: b.at, partitions: b.allPartitions, cacheDir: b.o.CacheDir}, o: b.o, store: store,
 		read: map[shardVersion]*volleyv1.Unit{}, damaged: map[shardVersion]*table.Error{}, footers: map[uint64]*exampleFooter{},
-		rows: map[shardVersion]int64{},
+		rows: map[shardVersion]int64{}, samples: map[shardVersion]*volleyv1.Unit{},
 	}
 	p.source.m.Format = mapFormats[options.Format]
 	for _, f := range b.found.eachFile {
@@ -96,12 +98,18 @@ func (p *shardPlanner) plan(ctx context.Context, adds bool, o UnitOptions) (*uni
 	if err := p.readNeededShards(ctx, choice, o); err != nil {
 		return nil, err
 	}
-	list, b, err := p.describe(ctx, choice)
-	if err != nil {
-		return nil, err
-	}
 	readPiece := func(ctx context.Context, piece *volleyv1.IdentityPiece) ([]byte, error) {
 		return p.store.readPiece(ctx, piece, o.Table)
+	}
+	if !hasTriedKeys(ctx, p.listUnits(choice), choice, readPiece) {
+		choice.mayBeAnywhere = true
+		if err := p.readNeededShards(ctx, choice, o); err != nil {
+			return nil, err
+		}
+	}
+	list, b, err := p.listUnitsWithSchema(ctx, choice)
+	if err != nil {
+		return nil, err
 	}
 	if err := p.setSchema(ctx, list.GetUnits(), &b.schema, readPiece); err != nil {
 		return nil, err
@@ -110,6 +118,7 @@ func (p *shardPlanner) plan(ctx context.Context, adds bool, o UnitOptions) (*uni
 	if err := errors.Join(compareKeptColumns(b, list.GetUnits(), wasRead), compareKeys(b, list.GetUnits(), readPiece)); err != nil {
 		return nil, err
 	}
+	p.leaveSamplesToTasks(list, choice)
 	plan := &unitPlan{data: b.data, list: list, listed: p.shards, ambiguity: b.ambiguity}
 	plan.warnings = finding.Append(b.warnings, p.listDamage().toWarning())
 	plan.mayLoseRows = slices.ContainsFunc(p.shards, func(u *volleyv1.Unit) bool {
@@ -119,9 +128,9 @@ func (p *shardPlanner) plan(ctx context.Context, adds bool, o UnitOptions) (*uni
 	return plan, err
 }
 
-// describe returns a copy of the units, and a builder with their schema. The last version of a damaged shard cannot stand
+// listUnitsWithSchema returns a copy of the units, and a builder with their schema. The last version of a damaged shard cannot stand
 // in for it under another schema, since its records would have to run again.
-func (p *shardPlanner) describe(ctx context.Context, choice *shardChoice) (*volleyv1.UnitList, *builder, error) {
+func (p *shardPlanner) listUnitsWithSchema(ctx context.Context, choice *shardChoice) (*volleyv1.UnitList, *builder, error) {
 	list := proto.CloneOf(p.listUnits(choice))
 	if err := p.checkDamage(list); err != nil {
 		return nil, nil, err
@@ -134,9 +143,31 @@ func (p *shardPlanner) describe(ctx context.Context, choice *shardChoice) (*voll
 	standIns := len(choice.lastReadable)
 	maps.DeleteFunc(choice.lastReadable, func(_ string, u *volleyv1.Unit) bool { return u.GetSchemaIdentity() != b.schema.Identity })
 	if len(choice.lastReadable) < standIns && len(p.damaged) > 0 {
-		return p.describe(ctx, choice)
+		return p.listUnitsWithSchema(ctx, choice)
 	}
 	return list, b, nil
+}
+
+// leaveSamplesToTasks makes the shards unread again that have only told the columns, and follow an unread one. So a job
+// with one slot writes its rows in the order of the source.
+func (p *shardPlanner) leaveSamplesToTasks(list *volleyv1.UnitList, choice *shardChoice) {
+	if len(list.GetUnread()) == 0 {
+		return
+	}
+	leading := countLeadingRecords(list)
+	if leading == 0 || leading < choice.triedRecords {
+		return
+	}
+	firstUnread := list.GetUnread()[0].GetName()
+	list.Units = slices.DeleteFunc(list.GetUnits(), func(u *volleyv1.Unit) bool {
+		sample := p.samples[versionOf(u)]
+		isLate := sample != nil && u.GetName() > firstUnread && choice.known[versionOf(u)] == nil && !choice.mustCompare(u)
+		if isLate {
+			list.Unread = append(list.Unread, proto.CloneOf(sample))
+		}
+		return isLate
+	})
+	slices.SortFunc(list.GetUnread(), func(a, b *volleyv1.Unit) int { return cmp.Compare(a.GetName(), b.GetName()) })
 }
 
 // listUnits returns the shards as they are known by now.
@@ -215,6 +246,9 @@ func (p *shardPlanner) readNeededShards(ctx context.Context, choice *shardChoice
 		if len(toRead) == 0 {
 			return nil
 		}
+		for _, shard := range toRead {
+			p.samples[versionOf(shard)] = shard
+		}
 	}
 }
 
@@ -268,8 +302,8 @@ func countLeadingRecords(list *volleyv1.UnitList) (records uint64) {
 	return records
 }
 
-// chooseOneOfUnreadTypes returns a shard for each Unit.column_types that only unread ones have. It is one of middle
-// size, since the small ones may lack their images.
+// chooseOneOfUnreadTypes returns a shard for each Unit.column_types that only unread ones have. It is the first
+// with at least half the median size, since the small ones may lack their images.
 func chooseOneOfUnreadTypes(list *volleyv1.UnitList) (chosen []*volleyv1.Unit) {
 	byTypes := map[uint64][]*volleyv1.Unit{}
 	for _, u := range list.GetUnread() {
@@ -279,8 +313,9 @@ func chooseOneOfUnreadTypes(list *volleyv1.UnitList) (chosen []*volleyv1.Unit) {
 		delete(byTypes, u.GetColumnTypes())
 	}
 	for _, shards := range byTypes {
-		slices.SortStableFunc(shards, func(a, b *volleyv1.Unit) int { return cmp.Compare(a.GetSize(), b.GetSize()) })
-		chosen = append(chosen, shards[len(shards)/2])
+		bySize := slices.SortedFunc(slices.Values(shards), func(a, b *volleyv1.Unit) int { return cmp.Compare(a.GetSize(), b.GetSize()) })
+		median := bySize[len(bySize)/2].GetSize()
+		chosen = append(chosen, shards[slices.IndexFunc(shards, func(u *volleyv1.Unit) bool { return 2*u.GetSize() >= median })])
 	}
 	return chosen
 }
@@ -315,7 +350,7 @@ func (p *shardPlanner) readShard(ctx context.Context, shard *volleyv1.Unit) erro
 	p.mu.Lock()
 	p.read[versionOf(shard)] = u.Unit
 	p.mu.Unlock()
-	return p.store.keep(u)
+	return p.store.takeUnit(u)
 }
 
 // visitShards calls read for so many shards at a time, and notes the damaged ones. progress is for o.OnProgress.

@@ -15,6 +15,8 @@ import (
 type TableNotes struct {
 	// HasUnknownRows says that it may have some, also set aside, of which Runs do not tell.
 	HasUnknownRows bool
+	// HasIrregularRows reports whether it has parts that a user has changed or put there, or rows twice.
+	HasIrregularRows func() bool
 	// Runs are the newest first.
 	Runs []NotedRun
 	// Pieces are the digests of the identities and keys that it has, and ReadPiece returns the content of one.

@@ -107,7 +107,7 @@ func (s unitSource) tableFormat() table.Format {
 
 // buildRange identifies some objects.
 func (s unitSource) buildRange(ctx context.Context, files []listedFile) (*BuiltUnit, error) {
-	u, b, err := s.build(ctx, &volleyv1.Unit{Name: s.at.label(files[0])}, files)
+	u, b, err := s.identifyRecords(ctx, &volleyv1.Unit{Name: s.at.label(files[0]), LastName: s.at.label(files[len(files)-1])}, files)
 	if err == nil {
 		u.IndexDigest = b.data.GetIndex()
 	}
@@ -116,7 +116,7 @@ func (s unitSource) buildRange(ctx context.Context, files []listedFile) (*BuiltU
 
 // buildShard reads one. Its identities still need setSchema, and its Media are those of its own values.
 func (s unitSource) buildShard(ctx context.Context, unread *volleyv1.Unit) (*BuiltUnit, error) {
-	u, b, err := s.build(ctx, proto.CloneOf(unread), []listedFile{fileOfShard(s.at, unread)})
+	u, b, err := s.identifyRecords(ctx, proto.CloneOf(unread), []listedFile{fileOfShard(s.at, unread)})
 	if e, ok := errors.AsType[*sharding.Error](err); ok && e.NoRecords {
 		return &BuiltUnit{Unit: proto.CloneOf(unread)}, nil
 	}
@@ -136,7 +136,7 @@ func (s unitSource) buildShard(ctx context.Context, unread *volleyv1.Unit) (*Bui
 	return u, nil
 }
 
-func (s unitSource) build(ctx context.Context, u *volleyv1.Unit, files []listedFile) (*BuiltUnit, *builder, error) {
+func (s unitSource) identifyRecords(ctx context.Context, u *volleyv1.Unit, files []listedFile) (*BuiltUnit, *builder, error) {
 	blobs, err := newBlobFile()
 	if err != nil {
 		return nil, nil, err
@@ -192,8 +192,11 @@ func encodeWithFewMarks(x index) []byte {
 	return slices.Concat(x.encode()...)
 }
 
-// BlobsOfUnit returns the digests of the blobs that a unit names, each once.
+// BlobsOfUnit returns the digests of the blobs that a unit names, each once, but for those of Unit.is_in_table.
 func BlobsOfUnit(u *volleyv1.Unit) [][]byte {
+	if u.GetIsInTable() && len(u.GetIndexDigest()) > 0 {
+		return [][]byte{u.GetIndexDigest()}
+	}
 	_, digests := BlobsOf(&volleyv1.DataSet{Index: u.GetIndexDigest(), Identities: u.GetIdentities(), Keys: u.GetKeys()})
 	return digests
 }
@@ -204,21 +207,14 @@ func SpecWithUnits(spec *volleyv1.JobSpec, units []*volleyv1.Unit) *volleyv1.Job
 	spec = proto.CloneOf(spec)
 	data := spec.GetSpace().GetMap().GetData()
 	data.Records = 0
+	data.Identities = nil
+	data.Keys = nil
 	for _, u := range units {
 		data.Records += u.GetRecords()
 		data.Identities = append(data.Identities, u.GetIdentities()...)
 		data.Keys = append(data.Keys, u.GetKeys()...)
 	}
 	return spec
-}
-
-// RecordsOfGainedTask returns the records of one task of a unit that a job has gained.
-func RecordsOfGainedTask(u *volleyv1.Unit, task uint64) sharding.Run {
-	if u.GetRecordsPerTask() == 0 {
-		return sharding.Run{First: u.GetFirstRecord(), Count: u.GetRecords()}
-	}
-	skipped := min((task-u.GetFirstTask())*u.GetRecordsPerTask(), u.GetRecords())
-	return sharding.Run{First: u.GetFirstRecord() + skipped, Count: min(u.GetRecordsPerTask(), u.GetRecords()-skipped)}
 }
 
 // listGainedTasks yields the records of each task from first to before end. One whose shard is unread has none.
@@ -231,7 +227,7 @@ func listGainedTasks(gained []*volleyv1.Unit, first, end uint64) iter.Seq[shardi
 		for task := first; task < end; {
 			u := byTask[task]
 			for range sharding.TasksOfUnit(u) {
-				if !yield(RecordsOfGainedTask(u, task)) {
+				if !yield(sharding.RecordsOfGainedTask(u, task)) {
 					return
 				}
 				task++

@@ -22,6 +22,8 @@ type UnitOptions struct {
 	Table TableNotes
 	// Slots is about how many tasks of the job may run at once.
 	Slots uint64
+	// NeedsAllRecords says that the job keeps the rows of other programs, or is refused if it drops any.
+	NeedsAllRecords bool
 	// OnProgress is called often with what has been done so far, such as "listed 12 objects". Calls do not overlap.
 	OnProgress func(format string, counts ...uint64)
 }
@@ -42,6 +44,8 @@ type unitPlan struct {
 	list *volleyv1.UnitList
 	// listed are all units of the source; none while the listing goes on.
 	listed []*volleyv1.Unit
+	// holdsBackRows is that of UnitPlan.
+	holdsBackRows bool
 	// mayLoseRows says that the table may have rows of a damaged shard, and no unit that says which.
 	mayLoseRows bool
 	ambiguity   *Ambiguity
@@ -112,7 +116,7 @@ func (p *unitPlanner) plan(ctx context.Context, adds bool, o UnitOptions) (plan 
 		}
 	}
 	data := plan.data
-	data.Units = &volleyv1.UnitPlan{Unread: uint64(len(plan.list.GetUnread())), IsOpen: len(plan.listed) == 0}
+	data.Units = &volleyv1.UnitPlan{Unread: uint64(len(plan.list.GetUnread())), IsOpen: len(plan.listed) == 0, HoldsBackRows: plan.holdsBackRows}
 	if !data.GetUnits().GetIsOpen() {
 		data.Units.SourceVersion = hashVersions(plan.listed)
 	}
@@ -163,8 +167,8 @@ type unitStore struct {
 	warnings []*volleyv1.Finding
 }
 
-// keep takes those of a unit, and closes it.
-func (s *unitStore) keep(u *BuiltUnit) error {
+// takeUnit copies those of a unit, and closes it.
+func (s *unitStore) takeUnit(u *BuiltUnit) error {
 	defer u.Close()
 	for _, digest := range BlobsOfUnit(u.Unit) {
 		content, err := u.ReadBlob(digest)

@@ -62,7 +62,7 @@ func readHistory(ctx context.Context, o *Options, l *listing, runs []*run, reusa
 				matched.add(receipt.Moved(move), isVouched)
 			}
 		})
-		if !matched.isEmpty() {
+		if mayMatchLater := holdsBackRows(o.Spec) && !isUnrelated(o.Spec, r); mayMatchLater || !matched.isEmpty() {
 			h.Runs = append(h.Runs, matched.toMessage(r.message))
 		}
 	}
@@ -72,7 +72,7 @@ func readHistory(ctx context.Context, o *Options, l *listing, runs []*run, reusa
 	h.HasCopiedRows = l.listCopiedRows().countRows() > 0
 	h.HasDoubledRows = l.listDoubledInChanged().countRows() > 0
 	adds := o.Spec.GetResults().GetAdds()
-	if !adds && !hasUnmatchedRecords {
+	if holdsBackRows(o.Spec) || (!adds && !hasUnmatchedRecords) {
 		return h, nil
 	}
 	keys := &keySet{options: o, spec: o.Spec}

@@ -81,7 +81,11 @@ func readPiece(ctx context.Context, o *Options, p *volleyv1.IdentityPiece, isSto
 		}
 	}
 	if sum := sha256.Sum256(content); !bytes.Equal(sum[:], p.GetDigest()) {
-		if content, err = fetchPiece(ctx, o, p); err != nil {
+		content, err = fetchPiece(ctx, o, p)
+		if isLost(err) && !isStored { // a job that is planned by unit lacks the pieces that the table has
+			return readPiece(ctx, o, p, true)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}

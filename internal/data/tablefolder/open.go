@@ -39,6 +39,9 @@ type Opened struct {
 	KeptRows uint64
 	// AdoptedFrom names for users the job of another project or login whose table this one takes over; empty: none.
 	AdoptedFrom string
+	// Ranges is nil unless the job has UnitPlan.holds_back_rows. What this says about the rows that stay or leave is
+	// then provisional.
+	Ranges *RangeMatcher
 
 	// lastWriter is a run that only the coordinator has, or nil.
 	lastWriter *run
@@ -89,38 +92,30 @@ func readTableState(ctx context.Context, o *Options) (*Opened, error) {
 	if err != nil {
 		return nil, err
 	}
-	opened := &Opened{Inventory: &inventory.Inventory{Parts: map[uint64]inventory.Part{}}, Foreign: l.foreign}
-	opened.lastWriter, err = describeLastWriter(ctx, o, l, runs)
+	lastWriter, err := describeLastWriter(ctx, o, l, runs)
 	if err != nil {
 		return nil, err
 	}
-	if opened.lastWriter != nil {
-		runs = append(runs, opened.lastWriter)
+	if lastWriter != nil {
+		runs = append(runs, lastWriter)
 		sortNewestFirst(runs)
 	}
 	l.manifest.update(l, runs)
 	if err := planUnits(ctx, o, l, runs); err != nil {
 		return nil, err
 	}
-	reusable, rowsWithoutFiles, err := l.listReusable(ctx, o)
+	table := tableState{listing: l, runs: runs}
+	table.reusable, table.rowsWithoutFiles, err = l.listReusable(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	if dataOf(o.Spec) != nil {
-		opened.History, err = readHistory(ctx, o, l, runs, reusable)
-		if err != nil {
-			return nil, err
-		}
-		o.evidence = evidence{
-			hasSameProgram: opened.History.hasSameProgram, isAccepted: o.Spec.GetProvenance().GetAccept(),
-			continuesRecords: len(opened.History.Runs) > 0 || o.Spec.GetResults().GetAdds(),
-		}
-	}
-	if err := l.checkOwner(ctx, o); err != nil {
+	opened, err := table.compareWithJob(ctx, o)
+	if err != nil {
 		return nil, err
 	}
-	if err := opened.enterWholeFiles(ctx, o, l, runs); err != nil {
-		return nil, err
+	opened.lastWriter = lastWriter
+	if holdsBackRows(o.Spec) {
+		opened.Ranges = &RangeMatcher{options: o, table: table, inventory: opened.Inventory}
 	}
 	var note ownerNote
 	if len(l.files) > 0 {
@@ -129,9 +124,40 @@ func readTableState(ctx context.Context, o *Options) (*Opened, error) {
 	if note.Owner != nil && !note.isOwnedBy(o) {
 		opened.AdoptedFrom = note.Owner.describeJob(note.JobName)
 	}
-	opened.Inventory.OtherRows += rowsWithoutFiles
+	return opened, nil
+}
+
+// tableState is what a submit has read of a folder.
+type tableState struct {
+	listing *listing
+	runs    []*run
+	// These are the results of listReusable.
+	reusable         []*partFile
+	rowsWithoutFiles uint64
+}
+
+// compareWithJob finds what Options.Spec can reuse, and what becomes of the other rows.
+func (t tableState) compareWithJob(ctx context.Context, o *Options) (_ *Opened, err error) {
+	opened := &Opened{Inventory: &inventory.Inventory{Parts: map[uint64]inventory.Part{}}, Foreign: t.listing.foreign}
+	if dataOf(o.Spec) != nil {
+		opened.History, err = readHistory(ctx, o, t.listing, t.runs, t.reusable)
+		if err != nil {
+			return nil, err
+		}
+		o.evidence = evidence{
+			hasSameProgram: opened.History.hasSameProgram, isAccepted: o.Spec.GetProvenance().GetAccept(),
+			continuesRecords: len(opened.History.Runs) > 0 || o.Spec.GetResults().GetAdds(),
+		}
+	}
+	if err := t.listing.checkOwner(ctx, o); err != nil {
+		return nil, err
+	}
+	if err := opened.enterWholeFiles(ctx, o, t.listing, t.runs); err != nil {
+		return nil, err
+	}
+	opened.Inventory.OtherRows += t.rowsWithoutFiles
 	parts := opened.Inventory.Parts
-	for _, f := range reusable {
+	for _, f := range t.reusable {
 		if before, ok := parts[f.id]; f.rows != nil && (!ok || f.rows.Len() > before.Rows.Len()) {
 			parts[f.id] = inventory.Part{Rows: f.rows, IsPublished: f.isPublished}
 		}

@@ -149,7 +149,10 @@ func (p *Publisher) markChanged(id uint64) *tablePart {
 // Publish sets aside the rows that were not added and do not stay, and then publishes the parts whose rows all were. The
 // caller has added the rows of all records that were done at one time.
 func (p *Publisher) Publish(ctx context.Context) error {
-	if !p.hasBegun {
+	if p.run.holdsBackRows() {
+		return p.holdBackRows(ctx)
+	}
+	if p.listing == nil {
 		if _, err := p.scanFolder(ctx); err != nil {
 			return err
 		}
@@ -167,6 +170,9 @@ func (p *Publisher) Publish(ctx context.Context) error {
 // Finish makes the table have just the rows that were added, in one schema, and removes leftovers. If rows are gone, it
 // publishes the others and then fails.
 func (p *Publisher) Finish(ctx context.Context) error {
+	if p.run.holdsBackRows() {
+		return p.holdBackRows(ctx)
+	}
 	if _, err := p.scanFolder(ctx); err != nil {
 		return err
 	}
@@ -223,6 +229,24 @@ func (p *Publisher) Finish(ctx context.Context) error {
 	return p.checkTurn(ctx)
 }
 
+// holdBackRows is for a job that does not know yet which rows it drops. It changes no row of the table, but stages its
+// parts and writes its run, so that a later job can reuse them.
+func (p *Publisher) holdBackRows(ctx context.Context) error {
+	if !p.hasBegun {
+		if err := p.takeOver(ctx); err != nil {
+			return err
+		}
+	}
+	unstaged := slices.DeleteFunc(slices.Collect(maps.Values(p.changed)), func(t *tablePart) bool { return len(t.digest) == 0 || len(t.files) > 0 })
+	p.changed = map[uint64]*tablePart{} // the first scan of the folder looks at all
+	if err := inParallel(ctx, unstaged, func(t *tablePart) error {
+		return ignoreMissing(p.stageFile(ctx, t, fileAccess{}, func(w io.Writer) error { return p.options.Download(ctx, t.digest, w) }))
+	}); err != nil {
+		return err
+	}
+	return p.writeRun(ctx)
+}
+
 // finishWithoutMerging clears up after a failed merge as the next publisher would, and fails only if it cannot.
 func (p *Publisher) finishWithoutMerging(ctx context.Context, mergeErr error) error {
 	p.options.Compacts = false
@@ -243,8 +267,8 @@ func (p *Publisher) syncTable() error {
 
 // scanFolder takes the table over, finds the files of all parts, and plans what becomes of the whole files.
 func (p *Publisher) scanFolder(ctx context.Context) (*listing, error) {
-	isFirst := !p.hasBegun
-	if isFirst {
+	isFirst := p.listing == nil
+	if !p.hasBegun {
 		if err := p.takeOver(ctx); err != nil {
 			return nil, err
 		}
@@ -317,14 +341,15 @@ func (p *Publisher) keepOtherRecords(ctx context.Context, l *listing) error {
 		return err
 	}
 	p.replaced = replacement{adds: true, keys: []*keySet{{options: o, spec: p.run.spec}}}
-	staying, err := findStayingRows(ctx, runs, indexFiles(l.listInTable()), l.listResurfaced(), p.replaced.keys...)
+	inTable := slices.DeleteFunc(l.listInTable(), func(f *partFile) bool { return isHeldBack(f, runs) })
+	staying, err := findStayingRows(ctx, runs, indexFiles(inTable), l.listResurfaced(), p.replaced.keys...)
 	if err != nil {
 		return err
 	}
 	p.keepRows(staying.all)
 	p.oldColumns = map[string]bool{}
 	seen := map[*parquetpart.Schema]bool{nil: true}
-	for _, f := range l.listInTable() {
+	for _, f := range inTable {
 		if !staying.all.ofPart(f.id).Empty() {
 			p.stayingParts = append(p.stayingParts, p.parts[f.id])
 		}

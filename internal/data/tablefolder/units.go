@@ -33,12 +33,29 @@ func isUnrelated(spec *volleyv1.JobSpec, r *run) bool {
 	return dataset.AreUnrelated(spec.GetSpace().GetMap(), r.spec.GetSpace().GetMap(), spec.GetResults().GetAdds())
 }
 
+func holdsBackRows(spec *volleyv1.JobSpec) bool { return dataOf(spec).GetUnits().GetHoldsBackRows() }
+
+func (r *run) holdsBackRows() bool { return r.message.GetFacts().GetHoldsBackRows() }
+
+// isHeldBack reports whether a part was staged by a job that has left the earlier rows of its records in the table.
+func isHeldBack(f *partFile, runs []*run) bool {
+	return !f.isPublished && slices.ContainsFunc(runs, func(r *run) bool { return r.holdsBackRows() && r.id.job == f.job })
+}
+
+// hasIrregularRows is dataset.TableNotes.HasIrregularRows.
+func hasIrregularRows(l *listing, runs []*run) bool {
+	unknown := collectRows(l.listPublished())
+	unknown.subtract(collectNamedRows(runs))
+	return len(unknown)+len(listWhole(l.files))+len(l.writerParts) > 0 || l.listResurfaced().countRows() > 0
+}
+
 // planUnits gives Options.Spec its records, if the source is planned by unit.
 func planUnits(ctx context.Context, o *Options, l *listing, runs []*run) (err error) {
 	if o.PlanUnits == nil {
 		return nil
 	}
 	notes := dataset.TableNotes{HasUnknownRows: len(runs) == 0 && len(l.files)+len(l.aside)+len(l.writerParts) > 0}
+	notes.HasIrregularRows = func() bool { return hasIrregularRows(l, runs) }
 	notes.ReadPiece = func(ctx context.Context, p *volleyv1.IdentityPiece) ([]byte, error) {
 		return o.RunCache.read(ctx, pieceFile(o.To, p))
 	}
@@ -86,7 +103,9 @@ func listStoredPieces(ctx context.Context, to string, runs []*run) (map[string]b
 func storeGainedPieces(ctx context.Context, o *Options, units []*volleyv1.Unit) error {
 	var pieces []*volleyv1.IdentityPiece
 	for _, u := range units {
-		pieces = append(append(pieces, u.GetIdentities()...), u.GetKeys()...)
+		if !u.GetIsInTable() {
+			pieces = append(append(pieces, u.GetIdentities()...), u.GetKeys()...)
+		}
 	}
 	return inParallel(ctx, pieces, func(p *volleyv1.IdentityPiece) error {
 		content, err := fetchPiece(ctx, o, p)

@@ -4746,10 +4746,16 @@ type UnitPlan struct {
 	Blobs [][]byte `protobuf:"bytes,2,rep,name=blobs,proto3" json:"blobs,omitempty"`
 	// The length of UnitList.unread. The job has so many tasks beyond DataSet.tasks.
 	Unread uint64 `protobuf:"varint,3,opt,name=unread,proto3" json:"unread,omitempty"`
-	// The listing goes on, and AddUnits brings the rest, of which the table has no rows.
+	// The listing goes on, and AddUnits brings the rest.
 	IsOpen bool `protobuf:"varint,4,opt,name=is_open,json=isOpen,proto3" json:"is_open,omitempty"`
 	// A hash of the names and versions of all that was listed. 0: it is open.
 	SourceVersion uint64 `protobuf:"fixed64,5,opt,name=source_version,json=sourceVersion,proto3" json:"source_version,omitempty"`
+	// It is open, and the table may have rows for the objects that follow. The job
+	// changes no row of that until the listing is complete.
+	HoldsBackRows bool `protobuf:"varint,6,opt,name=holds_back_rows,json=holdsBackRows,proto3" json:"holds_back_rows,omitempty"`
+	// Set by the coordinator with `holds_back_rows`: RunFacts.created_at of the runs
+	// in ResultTable.history whose TableRun.receipts count for this job.
+	ReusedRuns    []int64 `protobuf:"varint,7,rep,packed,name=reused_runs,json=reusedRuns,proto3" json:"reused_runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4817,6 +4823,20 @@ func (x *UnitPlan) GetSourceVersion() uint64 {
 		return x.SourceVersion
 	}
 	return 0
+}
+
+func (x *UnitPlan) GetHoldsBackRows() bool {
+	if x != nil {
+		return x.HoldsBackRows
+	}
+	return false
+}
+
+func (x *UnitPlan) GetReusedRuns() []int64 {
+	if x != nil {
+		return x.ReusedRuns
+	}
+	return nil
 }
 
 // IdentityPiece is a blob with 12 bytes for each of some successive records: 8
@@ -8912,13 +8932,16 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\rhas_web_cells\x18\xce\b \x01(\bB\x04\x80\xd3\x18\n" +
 	"R\vhasWebCells\x120\n" +
 	"\x05units\x18\x8a\n" +
-	" \x01(\v2\x13.volley.v1.UnitPlanB\x04\x80\xd3\x18\vR\x05units\"\xaa\x01\n" +
+	" \x01(\v2\x13.volley.v1.UnitPlanB\x04\x80\xd3\x18\vR\x05units\"\xff\x01\n" +
 	"\bUnitPlan\x12\x18\n" +
 	"\x04list\x18\x01 \x01(\fB\x04\x80\xd3\x18\vR\x04list\x12\x1a\n" +
 	"\x05blobs\x18\x02 \x03(\fB\x04\x80\xd3\x18\vR\x05blobs\x12\x1c\n" +
 	"\x06unread\x18\x03 \x01(\x04B\x04\x80\xd3\x18\vR\x06unread\x12\x1d\n" +
 	"\ais_open\x18\x04 \x01(\bB\x04\x80\xd3\x18\vR\x06isOpen\x12+\n" +
-	"\x0esource_version\x18\x05 \x01(\x06B\x04\x80\xd3\x18\vR\rsourceVersion\"M\n" +
+	"\x0esource_version\x18\x05 \x01(\x06B\x04\x80\xd3\x18\vR\rsourceVersion\x12,\n" +
+	"\x0fholds_back_rows\x18\x06 \x01(\bB\x04\x80\xd3\x18\vR\rholdsBackRows\x12%\n" +
+	"\vreused_runs\x18\a \x03(\x03B\x04\x80\xd3\x18\vR\n" +
+	"reusedRuns\"M\n" +
 	"\rIdentityPiece\x12\x1c\n" +
 	"\x06digest\x18\x01 \x01(\fB\x04\x80\xd3\x18\aR\x06digest\x12\x1e\n" +
 	"\arecords\x18\x02 \x01(\rB\x04\x80\xd3\x18\aR\arecords\"i\n" +

@@ -248,7 +248,10 @@ type RunFacts struct {
 	Reads     []*Reads    `protobuf:"bytes,5,rep,name=reads,proto3" json:"reads,omitempty"`
 	NodeFacts []*NodeFact `protobuf:"bytes,6,rep,name=node_facts,json=nodeFacts,proto3" json:"node_facts,omitempty"`
 	// It was submitted without SubmitJobRequest.reuse.
-	IsFresh       bool `protobuf:"varint,7,opt,name=is_fresh,json=isFresh,proto3" json:"is_fresh,omitempty"`
+	IsFresh bool `protobuf:"varint,7,opt,name=is_fresh,json=isFresh,proto3" json:"is_fresh,omitempty"`
+	// It has UnitPlan.holds_back_rows, and its listing is not complete. So the table may
+	// have other rows for the records of its staged parts.
+	HoldsBackRows bool `protobuf:"varint,8,opt,name=holds_back_rows,json=holdsBackRows,proto3" json:"holds_back_rows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -328,6 +331,13 @@ func (x *RunFacts) GetNodeFacts() []*NodeFact {
 func (x *RunFacts) GetIsFresh() bool {
 	if x != nil {
 		return x.IsFresh
+	}
+	return false
+}
+
+func (x *RunFacts) GetHoldsBackRows() bool {
+	if x != nil {
+		return x.HoldsBackRows
 	}
 	return false
 }
@@ -576,7 +586,7 @@ const file_volley_v1_parts_proto_rawDesc = "" +
 	"\rkept_receipts\x18\x04 \x03(\fR\fkeptReceipts\x12\x1f\n" +
 	"\vstarts_over\x18\x05 \x01(\bR\n" +
 	"startsOver\x12\x14\n" +
-	"\x05units\x18\x14 \x03(\fR\x05units\"\xf0\x01\n" +
+	"\x05units\x18\x14 \x03(\fR\x05units\"\x98\x02\n" +
 	"\bRunFacts\x12\x1d\n" +
 	"\n" +
 	"created_at\x18\x01 \x01(\x03R\tcreatedAt\x12\x1d\n" +
@@ -587,7 +597,8 @@ const file_volley_v1_parts_proto_rawDesc = "" +
 	"\x05reads\x18\x05 \x03(\v2\x10.volley.v1.ReadsR\x05reads\x122\n" +
 	"\n" +
 	"node_facts\x18\x06 \x03(\v2\x13.volley.v1.NodeFactR\tnodeFacts\x12\x19\n" +
-	"\bis_fresh\x18\a \x01(\bR\aisFresh\"r\n" +
+	"\bis_fresh\x18\a \x01(\bR\aisFresh\x12&\n" +
+	"\x0fholds_back_rows\x18\b \x01(\bR\rholdsBackRows\"r\n" +
 	"\rPartSelection\x12\x12\n" +
 	"\x04part\x18\x01 \x01(\x06R\x04part\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x12\n" +

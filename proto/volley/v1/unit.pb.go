@@ -57,8 +57,12 @@ type Unit struct {
 	// columns have in each identity, and the columns with encoded images or the like.
 	SchemaIdentity uint64   `protobuf:"fixed64,15,opt,name=schema_identity,json=schemaIdentity,proto3" json:"schema_identity,omitempty"`
 	Media          []string `protobuf:"bytes,16,rep,name=media,proto3" json:"media,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The URL of the last object of a range.
+	LastName string `protobuf:"bytes,17,opt,name=last_name,json=lastName,proto3" json:"last_name,omitempty"`
+	// The table has the identities and keys of this gained range, so the coordinator does not get them.
+	IsInTable     bool `protobuf:"varint,18,opt,name=is_in_table,json=isInTable,proto3" json:"is_in_table,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Unit) Reset() {
@@ -203,6 +207,20 @@ func (x *Unit) GetMedia() []string {
 	return nil
 }
 
+func (x *Unit) GetLastName() string {
+	if x != nil {
+		return x.LastName
+	}
+	return ""
+}
+
+func (x *Unit) GetIsInTable() bool {
+	if x != nil {
+		return x.IsInTable
+	}
+	return false
+}
+
 // UnitList is the content of the blob UnitPlan.list.
 type UnitList struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -267,7 +285,10 @@ type AddUnitsRequest struct {
 	// Their blobs are stored. The coordinator sets `first_record` and `first_task`.
 	Units []*Unit `protobuf:"bytes,3,rep,name=units,proto3" json:"units,omitempty"`
 	// The listing is complete.
-	IsLast        bool `protobuf:"varint,4,opt,name=is_last,json=isLast,proto3" json:"is_last,omitempty"`
+	IsLast bool `protobuf:"varint,4,opt,name=is_last,json=isLast,proto3" json:"is_last,omitempty"`
+	// For the records of these units that the table has done, in the order of their
+	// numbers in the job, and in the format of RecordReport.rows.
+	Receipts      []byte `protobuf:"bytes,5,opt,name=receipts,proto3" json:"receipts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -328,6 +349,13 @@ func (x *AddUnitsRequest) GetIsLast() bool {
 		return x.IsLast
 	}
 	return false
+}
+
+func (x *AddUnitsRequest) GetReceipts() []byte {
+	if x != nil {
+		return x.Receipts
+	}
+	return nil
 }
 
 type AddUnitsResponse struct {
@@ -494,7 +522,7 @@ var File_volley_v1_unit_proto protoreflect.FileDescriptor
 
 const file_volley_v1_unit_proto_rawDesc = "" +
 	"\n" +
-	"\x14volley/v1/unit.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\"\xdb\x04\n" +
+	"\x14volley/v1/unit.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\"\xa4\x05\n" +
 	"\x04Unit\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\vR\x04name\x12\x18\n" +
 	"\x04etag\x18\x02 \x01(\tB\x04\x80\xd3\x18\vR\x04etag\x12\x18\n" +
@@ -515,15 +543,18 @@ const file_volley_v1_unit_proto_rawDesc = "" +
 	"\x10records_per_task\x18\r \x01(\x04B\x04\x80\xd3\x18\vR\x0erecordsPerTask\x12'\n" +
 	"\fcolumn_types\x18\x0e \x01(\x06B\x04\x80\xd3\x18\vR\vcolumnTypes\x12-\n" +
 	"\x0fschema_identity\x18\x0f \x01(\x06B\x04\x80\xd3\x18\vR\x0eschemaIdentity\x12\x1a\n" +
-	"\x05media\x18\x10 \x03(\tB\x04\x80\xd3\x18\vR\x05media\"f\n" +
+	"\x05media\x18\x10 \x03(\tB\x04\x80\xd3\x18\vR\x05media\x12!\n" +
+	"\tlast_name\x18\x11 \x01(\tB\x04\x80\xd3\x18\vR\blastName\x12$\n" +
+	"\vis_in_table\x18\x12 \x01(\bB\x04\x80\xd3\x18\vR\tisInTable\"f\n" +
 	"\bUnitList\x12+\n" +
 	"\x05units\x18\x01 \x03(\v2\x0f.volley.v1.UnitB\x04\x80\xd3\x18\vR\x05units\x12-\n" +
-	"\x06unread\x18\x02 \x03(\v2\x0f.volley.v1.UnitB\x04\x80\xd3\x18\vR\x06unread\"\x8b\x01\n" +
+	"\x06unread\x18\x02 \x03(\v2\x0f.volley.v1.UnitB\x04\x80\xd3\x18\vR\x06unread\"\xa7\x01\n" +
 	"\x0fAddUnitsRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12!\n" +
 	"\fadded_before\x18\x02 \x01(\x04R\vaddedBefore\x12%\n" +
 	"\x05units\x18\x03 \x03(\v2\x0f.volley.v1.UnitR\x05units\x12\x17\n" +
-	"\ais_last\x18\x04 \x01(\bR\x06isLast\"\x12\n" +
+	"\ais_last\x18\x04 \x01(\bR\x06isLast\x12\x1a\n" +
+	"\breceipts\x18\x05 \x01(\fR\breceipts\"\x12\n" +
 	"\x10AddUnitsResponse\"\x8a\x01\n" +
 	"\x0fOpenUnitRequest\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x12\n" +

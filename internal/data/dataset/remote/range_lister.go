@@ -27,7 +27,7 @@ const (
 var ErrNoRanges = errors.New("the server does not list these objects in the order of their keys")
 
 // Span has all objects whose keys are greater than After and at most Through, in order. An empty bound is none.
-// The spans of a listing fit together without gaps.
+// The spans of a listing fit together without gaps. For a pattern with several folders, the bounds say only that.
 type Span struct {
 	After, Through string
 	Objects        []Object

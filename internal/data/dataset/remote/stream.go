@@ -7,51 +7,108 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/volley-batch/volley/internal/data/objstore"
 )
 
+// maxStreamedScopes is how many folders of a pattern with braces are listed at once, each in its own ranges.
+const maxStreamedScopes = 8
+
 // Stream is a listing that goes on only as fast as it is read. It belongs to one goroutine.
 type Stream struct {
-	spans  chan Span
-	cancel context.CancelFunc
+	pattern *keyPattern
+	spans   chan Span
+	cancel  context.CancelFunc
 	// err is set before spans is closed.
 	err error
 }
 
 // OpenStream begins to list what a pattern matches, with any number of objects, until ctx ends. It returns nil for a
-// name without wildcards, for a pattern whose braces name several folders, and for one that List would refuse.
+// name without wildcards, also inside braces, and for a pattern that List would refuse.
 func OpenStream(ctx context.Context, pattern string) *Stream {
 	bucket, key, err := splitURL(pattern)
-	if err != nil || storeQuery.MatchString(pattern) || len(key) > maxPattern {
+	if err != nil || storeQuery.MatchString(pattern) || len(key) > maxPattern || strings.HasSuffix(key, "/") {
 		return nil
 	}
 	p, err := parsePattern(key)
-	if err != nil || len(p.scopes) > 1 {
+	if err != nil || slices.ContainsFunc(p.scopes, func(s scope) bool { return s.exact }) {
 		return nil
 	}
-	if p.scopes[0].exact || strings.HasSuffix(key, "/") {
-		return nil
-	}
-	s := &Stream{spans: make(chan Span)}
+	s := &Stream{pattern: p, spans: make(chan Span)}
 	ctx, s.cancel = context.WithCancel(ctx)
 	go func() {
 		defer close(s.spans)
-		s.err = listRanges(ctx, lister{clientOf(ctx), bucket, p.scopes[0].prefix, p.scopes[0].flat}, func(span Span) (err error) {
-			span.Objects, err = keepMatches(p, key, span.Objects)
-			if err != nil {
-				return err
-			}
-			select {
-			case s.spans <- span:
-				return nil
-			case <-ctx.Done():
-				return context.Cause(ctx)
-			}
-		})
+		s.err = s.listScopes(ctx, bucket, key)
 	}()
 	return s
+}
+
+// listScopes sends the spans of all scopes as those of one listing. key is the text of the pattern.
+func (s *Stream) listScopes(ctx context.Context, bucket, key string) error {
+	scopes := slices.Clone(s.pattern.scopes)
+	if last := scopes[len(scopes)-1]; last.verbatim { // first, since a match there changes what the pattern means
+		scopes = scopes[:len(scopes)-1]
+		err := listRanges(ctx, lister{clientOf(ctx), bucket, last.prefix, last.flat}, func(span Span) error {
+			_, err := keepMatches(s.pattern, key, span.Objects)
+			return err
+		})
+		if err != nil && !errors.Is(err, objstore.ErrDenied) {
+			return err
+		}
+	}
+	slices.SortStableFunc(scopes, func(a, b scope) int { return strings.Compare(a.prefix, b.prefix) })
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(maxStreamedScopes)
+	for i, own := range scopes {
+		enclosing := slices.DeleteFunc(slices.Clone(scopes[:i]), func(other scope) bool { return !strings.HasPrefix(own.prefix, other.prefix) })
+		isListedTwice := func(o Object) bool {
+			return slices.ContainsFunc(enclosing, func(other scope) bool { return !other.flat || !strings.Contains(o.Key[len(other.prefix):], "/") })
+		}
+		group.Go(func() error {
+			return listRanges(ctx, lister{clientOf(ctx), bucket, own.prefix, own.flat}, func(span Span) (err error) {
+				span.Objects, err = keepMatches(s.pattern, key, span.Objects)
+				if err != nil {
+					return err
+				}
+				span.Objects = slices.DeleteFunc(span.Objects, isListedTwice)
+				select {
+				case s.spans <- placeInScope(span, i, len(scopes)):
+					return nil
+				case <-ctx.Done():
+					return context.Cause(ctx)
+				}
+			})
+		})
+	}
+	return group.Wait()
+}
+
+// placeInScope gives the span of one of so many scopes bounds by which the scopes follow each other.
+func placeInScope(span Span, scope, scopes int) Span {
+	if scopes == 1 {
+		return span
+	}
+	mark := func(n int, key string) string { return fmt.Sprintf("%06d %s", n, key) }
+	if span.After != "" || scope > 0 {
+		span.After = mark(scope, span.After)
+	}
+	switch {
+	case span.Through != "":
+		span.Through = mark(scope, span.Through)
+	case scope+1 < scopes:
+		span.Through = mark(scope+1, "")
+	}
+	return span
+}
+
+// Matches reports whether the listing has the object with a key, if that exists.
+func (s *Stream) Matches(key string) bool {
+	expanded, _ := s.pattern.match(key)
+	return expanded
 }
 
 // errLiteralKey is for a key that the pattern names if its wildcards or braces are text.

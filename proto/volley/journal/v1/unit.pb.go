@@ -32,6 +32,7 @@ type AddUnits struct {
 	AddedBefore   uint64                 `protobuf:"varint,2,opt,name=added_before,json=addedBefore,proto3" json:"added_before,omitempty"`
 	Units         []*v1.Unit             `protobuf:"bytes,3,rep,name=units,proto3" json:"units,omitempty"`
 	IsLast        bool                   `protobuf:"varint,4,opt,name=is_last,json=isLast,proto3" json:"is_last,omitempty"`
+	Receipts      []byte                 `protobuf:"bytes,5,opt,name=receipts,proto3" json:"receipts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -92,6 +93,13 @@ func (x *AddUnits) GetIsLast() bool {
 		return x.IsLast
 	}
 	return false
+}
+
+func (x *AddUnits) GetReceipts() []byte {
+	if x != nil {
+		return x.Receipts
+	}
+	return nil
 }
 
 // ReadUnit gives a task the records that it has found in its unread shard.
@@ -159,12 +167,13 @@ var File_volley_journal_v1_unit_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_unit_proto_rawDesc = "" +
 	"\n" +
-	"\x1cvolley/journal/v1/unit.proto\x12\x11volley.journal.v1\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/unit.proto\"\x97\x01\n" +
+	"\x1cvolley/journal/v1/unit.proto\x12\x11volley.journal.v1\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/unit.proto\"\xb9\x01\n" +
 	"\bAddUnits\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\vR\x03job\x12'\n" +
 	"\fadded_before\x18\x02 \x01(\x04B\x04\x80\xd3\x18\vR\vaddedBefore\x12+\n" +
 	"\x05units\x18\x03 \x03(\v2\x0f.volley.v1.UnitB\x04\x80\xd3\x18\vR\x05units\x12\x1d\n" +
-	"\ais_last\x18\x04 \x01(\bB\x04\x80\xd3\x18\vR\x06isLast\"g\n" +
+	"\ais_last\x18\x04 \x01(\bB\x04\x80\xd3\x18\vR\x06isLast\x12 \n" +
+	"\breceipts\x18\x05 \x01(\fB\x04\x80\xd3\x18\vR\breceipts\"g\n" +
 	"\bReadUnit\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\vR\x03job\x12\x18\n" +
 	"\x04task\x18\x02 \x01(\x04B\x04\x80\xd3\x18\vR\x04task\x12)\n" +
