@@ -33,7 +33,8 @@ func newWarmQueue(m *mapTask, hasWorked bool) (*warm.Queue, *warmRecords) {
 	queue := warm.NewQueue(source, m.tracker.Pending(), 0, hasWorked)
 	queue.Fetches, queue.Worked = t.Objects != nil || data.IsInS3() || data.FetchesChunks(), &t.job.warmHistory.hasWorked
 	queue.LacksErrorColumn = !m.spec.GetData().GetOpenColumns() && !slices.Contains(m.spec.GetData().GetColumns(), "error")
-	if m.reader.HasPieces() {
+	queue.PiecesAreFiles = m.reader.HasSmallFiles()
+	if m.reader.HasPieces() || queue.PiecesAreFiles {
 		queue.Pieces = source
 	}
 	if data.HasCellFiles() {

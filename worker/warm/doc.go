@@ -38,6 +38,8 @@
 //	worker   {"flush": true}                             unasked, where "computed" came: close the part, if one is open
 //	program  {"part": {"path": "/…", "records": [17, 256], "rows": [2, 0, …]}}    closed; without "rows", one for each
 //
+// With [FilesVariable], an ask for "references" may have "files": true, and then gets pieces for small local files too.
+//
 // With [WarningsVariable], a line with "computed" may have a "warning", a text for the summary of the job.
 //
 // With [AgainVariable], a program that repeats records by itself says so first, and waits for the reply. Their requests

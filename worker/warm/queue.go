@@ -96,6 +96,8 @@ type Queue struct {
 	LacksErrorColumn bool
 	// Pieces serves asks for "references"; nil: they get the records themselves.
 	Pieces Pieces
+	// PiecesAreFiles keeps them for asks that have "files" too, since older programs cannot read those.
+	PiecesAreFiles bool
 	// NamedFiles is nil unless cells name files.
 	NamedFiles NamedFiles
 	// Parts is nil unless the program writes parts.

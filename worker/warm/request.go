@@ -19,8 +19,11 @@ const ProtocolVariable = "VOLLEY_SERVE_PROTOCOL=2"
 // WarningsVariable tells a program that it may also send "warning".
 const WarningsVariable = "VOLLEY_SERVE_WARNINGS=1"
 
+// FilesVariable tells a program that it may ask for pieces of "files".
+const FilesVariable = "VOLLEY_SERVE_FILES=1"
+
 // protocolKeys are the keys of a request, for messages.
-const protocolKeys = `"next", "first", "rows", "done", "references", "values", "computed", "part", "split", "again", "after", "times" or "warning"`
+const protocolKeys = `"next", "first", "rows", "done", "references", "values", "files", "computed", "part", "split", "again", "after", "times" or "warning"`
 
 // answer is what a program says about one record.
 type answer struct {
@@ -86,6 +89,7 @@ type request struct {
 	hasRows, hasFirst  bool
 	next               uint64 // how many records the program asks for; 0: it does not ask
 	references, values bool
+	files              bool
 	computed, again    []sharding.Run // ids
 	after              string         // the error that is the reason for again
 	part               *closedPart
@@ -104,7 +108,7 @@ type split struct {
 // isBatchKey reports whether parseBatchMember reads a key.
 func isBatchKey(key string) bool {
 	switch key {
-	case "references", "values", "computed", "part", "split", "again", "after", "times", "warning":
+	case "references", "values", "files", "computed", "part", "split", "again", "after", "times", "warning":
 		return true
 	}
 	return false
@@ -120,6 +124,8 @@ func (r *request) parseBatchMember(key string) (ok bool, err error) {
 		r.references, err = parseBool(key, value)
 	case key == "values":
 		r.values, err = parseBool(key, value)
+	case key == "files":
+		r.files, err = parseBool(key, value)
 	case key == "times":
 		r.times, err = parseStageTimes(value)
 	case key == "warning":
@@ -167,6 +173,7 @@ func (r *request) parse(line []byte) (ours bool, err error) {
 	s := &r.scan
 	s.reset(line)
 	r.answers, r.rows, r.hasRows, r.hasFirst, r.next = r.answers[:0], r.rows[:0], false, false, 0
+	r.files = false
 	r.references, r.values, r.computed, r.part, r.split, r.times = false, false, nil, nil, nil, StageTimes{}
 	r.warning = ""
 	r.again = nil

@@ -26,6 +26,7 @@ type ask struct {
 	n          uint64
 	references bool // the program can read pieces
 	values     bool // it wants the records beside those
+	files      bool // also those of Queue.PiecesAreFiles
 }
 
 // Status is what a process has done so far.
@@ -263,7 +264,7 @@ func (s *Session) serveRequest(c *Conn, r *request) {
 			s.notify() // the timeout for records begins
 		}
 		s.judge.largestAsk = max(s.judge.largestAsk, r.next)
-		s.asks, s.usesSocket = append(s.asks, ask{c, r.next, r.references, r.values}), true
+		s.asks, s.usesSocket = append(s.asks, ask{c, r.next, r.references, r.values, r.files}), true
 	}
 }
 

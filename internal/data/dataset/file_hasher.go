@@ -3,6 +3,8 @@
 package dataset
 
 import (
+	"path/filepath"
+	"os"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -21,6 +23,9 @@ type fileHasher struct {
 	names nameUse
 	sum   hash.Hash
 	buf   []byte
+	// lastDir is that of the last small file. folder has it open from its second file on, and is else nil.
+	lastDir string
+	folder *os.File
 }
 
 func newFileHasher(at location, names nameUse) *fileHasher {
@@ -37,7 +42,7 @@ func (h *fileHasher) identify(ctx context.Context, f listedFile) (uint64, error)
 		identified.name = ""
 	}
 	h.beginSum(identified.name)
-	if f.size <= maxSmallFileBytes && plainfile.CopyVersion(h.sum, h.at.path(f), f.version(), h.buf) {
+	if f.size <= maxSmallFileBytes && h.addSmallFile(f) {
 		return h.endSum(), nil
 	}
 	content, err := h.at.open(ctx, f)
@@ -50,6 +55,29 @@ func (h *fileHasher) identify(ctx context.Context, f listedFile) (uint64, error)
 		return 0, fileError(f.name, err)
 	}
 	return h.endSum(), nil
+}
+
+// addSmallFile is plainfile.CopyVersion to the sum.
+func (h *fileHasher) addSmallFile(f listedFile) bool {
+	dir, name := filepath.Split(f.name)
+	if dir != h.lastDir {
+		h.close()
+		h.lastDir = dir
+	} else if h.folder == nil {
+		h.folder, _ = plainfile.OpenFolder(filepath.Dir(h.at.path(f))) // the whole path does as well
+	}
+	if h.folder == nil {
+		return plainfile.CopyVersion(h.sum, h.at.path(f), f.version(), h.buf)
+	}
+	return plainfile.CopyVersionIn(h.sum, h.folder, name, f.version(), h.buf)
+}
+
+// close leaves the hasher usable.
+func (h *fileHasher) close() {
+	if h.folder != nil {
+		_ = h.folder.Close() // opened for reading
+		h.folder = nil
+	}
 }
 
 func (h *fileHasher) beginSum(name string) {

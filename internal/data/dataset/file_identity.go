@@ -45,6 +45,7 @@ func hashFiles(ctx context.Context, at location, files *fileList, names nameUse)
 	for range goroutines {
 		g.Go(func() (err error) {
 			hasher := newFileHasher(at, names)
+			defer hasher.close()
 			var cursor fileCursor
 			for {
 				end := int(next.Add(int64(inARow)))

@@ -23,6 +23,7 @@ const maxReadBytes = 16 << 20
 //	{"read": {"schema": true}}                         DataSet.schema
 //	{"read": {"file": 3, "offset": 0, "size": 4096}}   bytes of a file; a negative offset counts from its end
 //	{"read": {"record": 17, "count": 256}}             one to count samples, as table.View.RawMembers writes them
+//	{"read": {"records": [17, 256]}}                   the first of some small files, in pairs of first and count: see fileBatch
 //
 // The answer is a line {"size": N} and N bytes, or a line {"error": "…"}. A ReadServer belongs to one goroutine.
 type ReadServer struct {
@@ -36,6 +37,7 @@ type readRequest struct {
 	File          *int
 	Offset, Size  int64
 	Record, Count uint64
+	Records       []uint64
 }
 
 // NewReadServer returns a server that works until ctx ends.
@@ -79,6 +81,10 @@ func (s *ReadServer) prepareAnswer(line []byte) error {
 	case r.Schema:
 		s.answer.WriteString(set.data.GetSchema())
 		return nil
+	case set.hasSmallFiles():
+		answer, err := appendFiles(s.answer.AvailableBuffer(), set, r.Records)
+		s.answer = *bytes.NewBuffer(answer)
+		return err
 	case !set.hasPieces:
 		return errors.New("the records of this map come as JSON, and not as references")
 	case r.File != nil:

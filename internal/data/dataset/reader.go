@@ -104,12 +104,19 @@ func (r *Reader) SkipBulk() { r.cursor.view.NoBulk = true }
 // HasPieces reports whether a program can read the records itself, through a ReadServer.
 func (r *Reader) HasPieces() bool { return r.set.hasPieces }
 
+// HasSmallFiles reports whether a program can get the records, which are files, through a ReadServer. Their pieces have only
+// "record" and "count".
+func (r *Reader) HasSmallFiles() bool { return r.whole.hasSmallFiles() }
+
 // AppendPieces appends a JSON object for each run of records and each file that has some of it, with commas between them:
 //
 //	{"file": 3, "name": "a.parquet", "size": 9000, "record": 1017, "row": 17, "count": 256, "partitions": {"year": 2024}}
 //
 // record counts in the data set, and row in the file. A shard with members that DataSet.schema lacks has "columns" too. It reads no data, but fails if a local file has changed.
 func (r *Reader) AppendPieces(dst []byte, runs ...sharding.Run) (_ []byte, err error) {
+	if r.whole.isFiles() {
+		return appendRunsOfFiles(dst, runs), nil
+	}
 	start, lastFile := len(dst), -1
 	var ofFile []byte
 	for _, records := range runs {

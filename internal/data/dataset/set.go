@@ -41,6 +41,8 @@ type Set struct {
 	selected      selection
 	// hasPieces: see Reader.HasPieces.
 	hasPieces bool
+	// small is shared by the copies of a set.
+	small *smallFiles
 	// globRoot is empty unless the records have relativeColumns.
 	globRoot string
 	// indexColumn is Map.index_column, the last of data.Columns.
@@ -110,6 +112,7 @@ func Open(ctx context.Context, spec *volleyv1.JobSpec, blobs Blobs) (*Set, error
 	if len(spec.GetSpace().GetMap().GetColumns()) > 0 {
 		s.selectedNames, s.selected = data.GetColumns(), newSelection(data.GetColumns())
 	}
+	s.small = new(smallFiles)
 	var described struct{ Records string }
 	if err := json.Unmarshal([]byte(data.GetSchema()), &described); err == nil && !s.isFiles() && !s.grows {
 		s.hasPieces = described.Records == recordsAreParquet || described.Records == recordsAreSamples
@@ -354,7 +357,10 @@ func (s *Set) FilesPerRecord() uint64 {
 func (s *Set) HasCellFiles() bool { return s.cells != nil }
 
 // NeedsFetching reports whether tasks get copies of the records, or of some files that cells name.
-func (s *Set) NeedsFetching() bool { return s.IsRemote() || s.cells.needsFetching() }
+func (s *Set) NeedsFetching() bool {
+	wantsOnlyNames := s.units != nil && !s.selected.has(bytesColumn) && !s.selected.has("path")
+	return (s.IsRemote() && !wantsOnlyNames) || s.cells.needsFetching()
+}
 
 // FileToFetch returns what is copied for the file with a number. The URL is empty if nothing is.
 func (s *Set) FileToFetch(number uint64) (remote.Object, FileKind) {

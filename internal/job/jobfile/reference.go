@@ -102,6 +102,7 @@ var taskVariables = []section{
 		{key: "VOLLEY_SERVE_PROTOCOL", doc: "map with serve: the version of the protocol on the socket, 2."},
 		{key: "VOLLEY_SERVE_AGAIN", doc: "map with serve: 1 if the program may tell the worker that it repeats records."},
 		{key: "VOLLEY_SERVE_REPLAY", doc: "map with serve: 1 if the program's requests pass the worker, which replays their answers."},
+		{key: "VOLLEY_SERVE_FILES", doc: "map with serve: 1 if the program may ask the worker to read small files for it."},
 		{key: "VOLLEY_SERVE_WARNINGS", doc: "map with serve: 1 if the program may send a warning for the summary."},
 		{key: "VOLLEY_RECORDS", doc: "map with shard: the file with the records of the task."},
 		{key: "VOLLEY_RESULTS", doc: "map: the file to which the task writes a JSON object a line, a row for each record. In the task's own directory it is results.jsonl."},

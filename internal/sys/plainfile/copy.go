@@ -4,6 +4,7 @@ package plainfile
 
 import (
 	"io"
+	"os"
 
 	"golang.org/x/sys/unix"
 )
@@ -29,7 +30,16 @@ func HasVersion(path string, want Version) bool {
 //
 // It gives no reason for false, which may be as slight as a signal. The caller finds out with [Open].
 func CopyVersion(w io.Writer, path string, want Version, buf []byte) bool {
-	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NONBLOCK|unix.O_NOCTTY, 0)
+	return copyVersionAt(w, unix.AT_FDCWD, path, want, buf)
+}
+
+// CopyVersionIn is CopyVersion for a name in a result of OpenFolder, which spares the kernel the rest of the path.
+func CopyVersionIn(w io.Writer, folder *os.File, name string, want Version, buf []byte) bool {
+	return copyVersionAt(w, int(folder.Fd()), name, want, buf)
+}
+
+func copyVersionAt(w io.Writer, dir int, path string, want Version, buf []byte) bool {
+	fd, err := unix.Openat(dir, path, unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NONBLOCK|unix.O_NOCTTY, 0)
 	if err != nil {
 		return false
 	}
@@ -45,5 +55,24 @@ func CopyVersion(w io.Writer, path string, want Version, buf []byte) bool {
 		offset += int64(n)
 	}
 	var stat unix.Stat_t // last, so that it shows a change during the reads too
+	return unix.Fstat(fd, &stat) == nil && want.describes(&stat)
+}
+
+// OpenFolder opens one for reading. A named pipe in its place does not block.
+func OpenFolder(path string) (*os.File, error) {
+	return os.OpenFile(path, os.O_RDONLY|unix.O_DIRECTORY, 0)
+}
+
+// ReadVersionIn is CopyVersion for a name in a folder, into memory that has the size of the file. It follows no link.
+func ReadVersionIn(folder *os.File, name string, want Version, content []byte) bool {
+	fd, err := unix.Openat(int(folder.Fd()), name, unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NONBLOCK|unix.O_NOCTTY|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(fd) //nolint:errcheck // opened for reading
+	if n, err := unix.Pread(fd, content, 0); err != nil || n < len(content) {
+		return false
+	}
+	var stat unix.Stat_t
 	return unix.Fstat(fd, &stat) == nil && want.describes(&stat)
 }

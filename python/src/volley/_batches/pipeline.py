@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -39,6 +40,8 @@ class BatchPipeline:
         self._classes = classes
         self._channel = Channel()
         self._open_requests = 0
+        request = {"next": options.batch, "references": True}
+        self._request = to_json(request | ({"files": True} if "VOLLEY_SERVE_FILES" in os.environ else {}))
         self._clock = StageClock("reading")
         self._reader = BatchReader(None if options.columns is None else [*options.columns, *(options.keep or ())])
         self._writer = PartWriter(self._clock.take_times)
@@ -58,7 +61,7 @@ class BatchPipeline:
     def _fetch_records(self, in_a_row: int) -> tuple[Records, float] | None:
         while True:
             if not self._open_requests:
-                self._channel.send("\n".join([to_json({"next": self._options.batch, "references": True})] * in_a_row))
+                self._channel.send("\n".join([self._request] * in_a_row))
                 self._open_requests = in_a_row
             reply = self._channel.receive()
             self._open_requests -= 1

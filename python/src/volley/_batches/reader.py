@@ -19,6 +19,7 @@ from .cell_files import PATHS_KEY, add_files, is_content, is_hidden
 from .json_columns import ValueType, cells_to_column, to_arrow_type, to_column
 from .parquet_cursor import ParquetCursor
 from .record_file import read_record_file
+from .small_files import read_small_files
 from .source_file import DataClient, SourceError, SourceFile
 
 Piece = dict[str, Any]  # successive records of one file or, with "rows", those of its rows
@@ -59,6 +60,8 @@ class BatchReader:
         return bool(self._source.get("isAmbiguous"))
 
     def _read_columns(self, reply: dict[str, Any]) -> tuple[pa.Table, dict[int, str]]:
+        if "pieces" in reply and self._source["records"] == "files":
+            return read_small_files(self._client, reply["pieces"], self._source["columns"])
         if "pieces" in reply:
             return self._read_pieces(reply["pieces"])
         if self._source["records"] == "files":
