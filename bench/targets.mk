@@ -96,7 +96,7 @@ bench-batches: build ## Time volley.map_batches beside a process pool, Daft and 
 	PYTHONPATH='$(CURDIR)/python/src' $(ONLY_LOOPBACK) $(BENCH_PYTHON) bench/batches/batch_times.py $(BATCHES)
 
 .PHONY: bench-sources
-bench-sources: $(if $(VOLLEY_BINARY),,build) ## Measure volley.map_batches on large sources in a stand-in for S3 (Linux; SOURCES='start --rounds 5', shards, days)
+bench-sources: $(if $(VOLLEY_BINARY),,build) ## Measure volley.map_batches on large sources in a stand-in for S3 (Linux; SOURCES='start --rounds 5', shards, later, days)
 	@$(call bench-packages,$(BATCH_PACKAGES))
 	PYTHONPATH='$(CURDIR)/python/src' $(ONLY_LOOPBACK) $(BENCH_PYTHON) bench/batches/source_costs.py $(or $(SOURCES),start)
 

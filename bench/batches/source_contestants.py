@@ -30,13 +30,16 @@ class Model:
         return [len(photo) for photo in photos]
 
     def __call__(self, batch: Any) -> dict[str, Any]:
-        return {"length": self.measure(batch["jpg" if "jpg" in batch else "bytes"])}
+        column = next(name for name in ("jpg", "bytes", "file") if name in batch)
+        return {"length": self.measure(batch[column])}
 
 
 def run_volley(source: str, endpoint: str) -> None:
     import volley
 
-    volley.map_batches(Model, source, init=(endpoint,), batch=BATCH_ROWS, to=f"s3://tables/{TABLE}", add="--add" in sys.argv)
+    options: dict[str, Any] = {"add": "--add" in sys.argv, "columns": ["file"] if "--names" in sys.argv else None}
+    options["reuse"] = {"version": "edited" if "--edited" in sys.argv else "first"}
+    volley.map_batches(Model, source, init=(endpoint,), batch=BATCH_ROWS, to=f"s3://tables/{TABLE}", **options)
 
 
 def run_daft(source: str, endpoint: str) -> None:

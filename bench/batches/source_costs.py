@@ -189,6 +189,19 @@ def measure_shards(bench: Bench, args: argparse.Namespace) -> None:
         print_row(name, f"{run.seconds:.1f}", f"{run.volley_mib:,.0f}", f"{len(read):,}", f"{read.total() / (total * shards.size(0)):.3f}")
 
 
+def measure_later_runs(bench: Bench, args: argparse.Namespace) -> None:
+    """The model gets only the names, so that a table of this size can be made."""
+    print_head("seconds", "whole first run", "whole run with nothing new", "first batch after an edit", "memory of `volley`, MiB")
+    for objects in args.objects:
+        bench.forget_table()
+        bench.s3.objects.count = objects
+        runs = [bench.run("volley", ALL_OBJECTS, "--names") for _ in range(2)]
+        bench.check_table(objects)
+        edited = bench.run("volley", ALL_OBJECTS, "--names", "--edited", patience=args.patience)
+        seconds = [*(run.seconds for run in runs), edited.first_batch_seconds]
+        print_row(f"{objects:,} loose objects", *(f"{value:.1f}" for value in seconds), f"{max(run.volley_mib for run in runs):,.0f}")
+
+
 def count_daily_requests(bench: Bench, days: int, add: bool) -> list[int]:
     """Return the requests to the table from day 1 on. Day 0 makes the table, and each day brings a folder of objects."""
     bench.forget_table()
@@ -238,6 +251,11 @@ def parse_arguments() -> argparse.Namespace:
     shards = add_command("shards", "a whole run over tar shards, and one with a new shard; client, coordinator and worker are one process")
     shards.add_argument("--samples", type=positive, default=10**7, help="the size of the source")
     shards.set_defaults(measure=measure_shards)
+
+    later = add_command("later", "runs over loose objects whose table has rows, each in a fresh container")
+    later.add_argument("--objects", type=positive, nargs="*", default=[10**5, 10**6, 10**7], help="sizes of the source")
+    later.add_argument("--patience", type=positive, default=120, help="seconds after which a script that has not begun is stopped")
+    later.set_defaults(measure=measure_later_runs)
 
     days = add_command("days", "how the requests to a table grow with its age")
     days.add_argument("--days", type=positive, default=100, help="runs after the first")

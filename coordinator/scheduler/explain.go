@@ -227,6 +227,9 @@ func explainFailure(s *state.State, j *state.Job, task *uint64, what string, r *
 	if p := j.Proto(); task == nil && p.GetCancelled() {
 		explainStop(p, what, r)
 		r.Remedy = fmt.Sprintf("run the remaining tasks with `volley rerun %s --failed`", rerunTarget(j))
+		if state.LacksUnits(j) {
+			r.Remedy = "its source was not listed to its end: run its script again, which reuses what is done"
+		}
 		return
 	}
 	if task == nil && j.CompanionError() != "" {

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A bucket on loopback that can be listed and read, and that notes what was read."""
 
+import bisect
 import collections
 import hashlib
 import http.server
@@ -77,7 +78,10 @@ class _Handler(http.server.BaseHTTPRequestHandler):
 
     def list_keys(self, query):
         after = query.get("continuation-token") or query.get("start-after", "")
-        keys = sorted(key for key in self.server.objects if key.startswith(query.get("prefix", "")) and key > after)
+        prefix = query.get("prefix", "")
+        every = sorted(self.server.objects)
+        first = max(bisect.bisect_right(every, after), bisect.bisect_left(every, prefix))
+        keys = [key for key in every[first : first + PAGE + 1] if key.startswith(prefix)]
         if status := keys and self.server.before_listing(keys[0]):
             return self.answer(status, b"<Error><Code>InvalidArgument</Code><Message>the listing broke</Message></Error>")
         text = "<ListBucketResult><EncodingType>url</EncodingType>"

@@ -19,6 +19,7 @@ import pyarrow.dataset
 import pyarrow.parquet as pq
 import pytest
 
+import volley
 from volley._batches import source_file
 from volley._batches.parquet_cursor import ParquetCursor
 from volley._batches.reader import BatchReader
@@ -150,6 +151,26 @@ def test_files_keep_the_names_that_they_were_given():
     table, kept = read_source(Path.cwd().glob("*.png"))
     assert table.select([*kept, "bytes"]).to_pylist() == [{"file": os.path.abspath("a[1].png"), "stem": "a[1]", "bytes": PNG}]
     assert read_source("*.png", ["stem"])[0].to_pylist() == [{"file": "a[1].png", "stem": "a[1]"}]
+
+
+def test_small_files_come_in_several_answers_and_fail_alone():
+    os.mkdir("data")
+    for n in range(20):
+        Path(f"data/{n:02}.bin").write_bytes(bytes([n]) * (1 << 20))
+
+    class Model:
+        def __init__(self):
+            os.unlink(os.environ["DATA"] + "/03.bin")
+            Path(os.environ["DATA"], "18.bin").write_bytes(b"changed")
+
+        def __call__(self, batch):
+            return {"seen": [content[-1] for content in batch["bytes"]], "size": [len(batch["bytes"])] * len(batch["bytes"])}
+
+    with mock.patch.dict(os.environ, DATA=os.path.abspath("data")):
+        job = volley.map_batches(Model, "data/*.bin", to="output", errors="skip", index_column="row", concurrency=1, secrets=["DATA"])
+    table = pd.read_parquet("output")
+    assert list(table["seen"]) == list(table["row"]) == [n for n in range(20) if n not in (3, 18)]
+    assert job.progress.failed == 2 and set(table["size"]) == {18}
 
 
 @pytest.mark.quick

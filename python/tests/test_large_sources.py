@@ -256,6 +256,17 @@ def test_one_slot_writes_the_rows_in_the_order_of_the_source(project, ending):
     assert list(pd.read_parquet("output")["__key__"]) == [key for name in sorted(project.shards) for key in project.shards[name]]
 
 
+def test_rerun_makes_a_deleted_table_again(project):
+    project.add_shards(6)
+    project.run()
+    project.run()
+    shutil.rmtree("output")
+    subprocess.run([os.environ["VOLLEY_BINARY"], "rerun", "batches-output", "--all"], check=True)
+    subprocess.run([os.environ["VOLLEY_BINARY"], "wait", "batches-output"], check=True)
+    project.check_table()
+    assert project.run() == []
+
+
 def test_exact_and_unit_plans_share_rows(project):
     project.add_shards(6, ballast=False)
     assert len(project.run()) == 30
@@ -406,7 +417,7 @@ class HeldListing:
 def put_days(project):
     """So many objects that a second run begins before the last day is listed."""
     for n in range(6 * MANY):
-        project.bucket.put(f"{n // 1000:03}/{n:06}.jpg", b"")
+        project.bucket.put(f"{n // 1000:03}/{n:06}.jpg", b"x")
     Path("label.py").write_text(SCRIPT.replace('photos = batch["jpg" if "jpg" in batch else "bytes"]', 'photos = batch["file"]'))
 
 
@@ -431,11 +442,12 @@ def test_later_runs_work_during_the_listing_and_drop_rows_after_it(project):
         script.communicate()
     wait_until(lambda: not is_anybody_in(Path.cwd()))
     assert read_names() == before
+    assert b"run its script again" in subprocess.check_output([os.environ["VOLLEY_BINARY"], "why", "batches-output"])
 
     project.lose_state()
     bucket.put("125/late.jpg", b"")
     again = project.run(columns=["file"])
-    assert "s3://photos/125/late.jpg" in again and len(again) < 4
+    assert "s3://photos/125/late.jpg" in again and len(again) < 4 and not bucket.bytes_read
     assert "4 rows of the table will be dropped" in project.errors
     assert read_names() == sorted(bucket.objects) and project.output.split() == [str(len(bucket.objects))]
 
@@ -453,6 +465,8 @@ def test_rows_that_were_held_back_are_not_doubled_by_an_added_source(project):
     project.bucket.put("more/1.jpg", b"")
     project.run("s3://photos/more/", columns=["file"], add=True)
     assert read_names() == sorted(project.bucket.objects)
+
+    assert list(Path().glob("output/_volley/staged/*")), "the work of the stopped job is gone"
 
     del project.bucket.objects["120/120000.jpg"]
     assert project.run(columns=["file"], add=True) == []

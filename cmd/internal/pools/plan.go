@@ -44,6 +44,9 @@ func (w Work) With(job *jobfile.Loaded, plan *volleyv1.PlanJobResponse) Work {
 	if plan.GetTotal() > 0 && plan.GetDeferred() == nil {
 		tasks = plan.GetTotal() - plan.GetReused()
 	}
+	if from.GetSpace().GetMap().GetData().GetUnits().GetIsOpen() { // more follow, even if these are done
+		tasks = max(tasks, 1)
+	}
 	if !job.Array {
 		tasks = min(tasks, 1) // the size of a multi-node job is its ranks
 	}

@@ -464,7 +464,7 @@ func (s *Submitter) PlanSubmit(ctx context.Context, j *Job) (*volleyv1.PlanJobRe
 		return nil, nil //nolint:nilnil // see above
 	}
 	plan, err := s.planOrDefer(ctx, j)
-	j.isAllReused = isAllReused(plan)
+	j.isAllReused = isAllReused(plan) && !j.Spec.GetSpace().GetMap().GetData().GetUnits().GetIsOpen()
 	return plan, err
 }
 

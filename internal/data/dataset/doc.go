@@ -10,7 +10,8 @@
 // its own, which blocks on the file system or on S3.
 //
 // A program may read Parquet and samples itself: Reader.AppendPieces says where its records are, and a ReadServer
-// gives it their bytes. With Map.typed the types of the columns, which all records decide, are part of each identity.
+// gives it their bytes. That also reads small local files for it (fileBatch in small_files.go). With Map.typed the types
+// of the columns, which all records decide, are part of each identity.
 //
 // If tasks write the table, each record also has a key, which says whose rows it replaces (KeysOf): the values of
 // Map.key_columns as text, or else the name of a file or sample, or the cells of a row. Whatever is added to an identity
@@ -39,19 +40,21 @@
 //     reads a few to learn the columns, and all new ones if they are too few to keep the slots busy.
 //   - Any other shard is unread, and is one task. That downloads it, or of Parquet the columns that it needs, identifies
 //     its records, reports them to the coordinator, and serves its program from the copy ([ReadShard]).
-//   - Loose objects are identified by the listing, in every run. The job begins when no further object can have a row
-//     in the table, and the submit adds the other ranges. That is at once for an empty table, after a trial, and for
-//     another prefix that is added. Otherwise it is at the end of the listing.
+//   - Loose objects are identified by the listing, in every run, and the submit adds their ranges while the tasks work
+//     (chooseStart in job_start.go). Each range comes with the receipts of the records that the table has done, which only
+//     the overlapping ranges of earlier runs can have (tablefolder.RangeMatcher).
 //
-// So no unit that a job gains replaces a row, and a job knows all that it drops before it starts. Plans, refusals and the
-// publisher work as for an exact plan. The coordinator takes rows only from the table's runs, since it lacks the
-// identities of known units (planUnits in coordinator/internal/planner/unit_planner.go).
+// So a job over shards knows all rows that it drops before it starts, and one over objects at the end of its listing.
+// Until then it changes no row of a table that has some (UnitPlan.holds_back_rows). The coordinator takes rows only from
+// the table's runs, since it lacks the identities of known units (planUnits in
+// coordinator/internal/planner/unit_planner.go).
 //
 // All files of Parquet together decide the types in which a program sees a row, and those are part of its identity. So the
 // submit reads the footer of each new file, and one for each set of types among the known ones (describeShards in
 // shard_schema.go). If the types have changed, it converts the known identities without reading their shards.
 //
 // Local shards are planned by unit only if no node can need a copy, since a bundle is cut by the records of each task.
+// Loose local files always get an exact plan: they may be identified by content, and have sidecars.
 // The scan cache still serves exact plans, and the shards that a submit reads before it is interrupted.
 //
 // On paper, 10⁹ samples in 10⁵ shards on 1,000 workers cost this. The submit lists 100 pages, and the list of units has

@@ -3,18 +3,19 @@
 package dataset
 
 import (
-	"path/filepath"
-	"os"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"hash"
 	"io"
+	"os"
+	"path/filepath"
 
 	"github.com/volley-batch/volley/internal/sys/plainfile"
 )
 
 // maxSmallFileBytes is the size up to which a file is read without a look at the context, and checked only afterwards.
+// It also bounds the files that a worker reads for a program (smallFiles).
 const maxSmallFileBytes = 1 << 20
 
 // fileHasher identifies the submitter's local files by their content. It belongs to one goroutine.
@@ -25,7 +26,7 @@ type fileHasher struct {
 	buf   []byte
 	// lastDir is that of the last small file. folder has it open from its second file on, and is else nil.
 	lastDir string
-	folder *os.File
+	folder  *os.File
 }
 
 func newFileHasher(at location, names nameUse) *fileHasher {

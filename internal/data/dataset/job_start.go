@@ -37,8 +37,10 @@ func newStartCase(now *volleyv1.Map, adds bool, o UnitOptions) startCase {
 	c := startCase{hasUnknownRows: o.Table.HasUnknownRows, needsAllRecords: o.NeedsAllRecords, hasIrregularRows: o.Table.HasIrregularRows}
 	related := slices.DeleteFunc(slices.Clone(o.Table.Runs), func(run NotedRun) bool { return adds && AreUnrelated(now, run.Map, adds) })
 	c.hasRelatedRuns = len(related) > 0
-	c.replacesOtherSource = c.hasRelatedRuns && !adds && related[0].Map.GetOver() != now.GetOver()
+	wasReplaced := adds // the rows of the older runs are gone, or stay
 	for _, run := range related {
+		c.replacesOtherSource = c.replacesOtherSource || (!wasReplaced && run.Map.GetOver() != now.GetOver())
+		wasReplaced = wasReplaced || !run.Adds
 		if len(run.Units) == 0 {
 			c.unplacedRecords += run.Map.GetData().GetRecords()
 		}
@@ -46,26 +48,17 @@ func newStartCase(now *volleyv1.Map, adds bool, o UnitOptions) startCase {
 	return c
 }
 
-// startRules are in the order of their precedence.
-var startRules = []struct {
-	name string
-	when func(startCase) bool
-	then jobStart
-}{
-	{"table-without-runs", func(c startCase) bool { return c.hasUnknownRows }, startAfterListing},
-	{"no-row-is-concerned", func(c startCase) bool { return !c.hasRelatedRuns }, startAtOnce},
-	{"user-needs-all-records", func(c startCase) bool { return c.needsAllRecords }, startAfterListing},
-	// The job may be refused for a forgotten `add`, and should not have worked by then.
-	{"other-source-is-replaced", func(c startCase) bool { return c.replacesOtherSource }, startAfterListing},
-	{"large-exact-plan", func(c startCase) bool { return c.unplacedRecords > maxUnplacedRecords }, startAfterListing},
-	{"changed-by-hand", func(c startCase) bool { return c.hasIrregularRows() }, startAfterListing},
-}
-
 func chooseStart(c startCase) jobStart {
-	for _, rule := range startRules {
-		if rule.when(c) {
-			return rule.then
-		}
+	switch {
+	case c.hasUnknownRows:
+		return startAfterListing
+	case !c.hasRelatedRuns:
+		return startAtOnce
+	case c.replacesOtherSource: // it may be refused for a forgotten `add`, and should not have worked by then
+		return startAfterListing
+	case c.needsAllRecords, c.unplacedRecords > maxUnplacedRecords, c.hasIrregularRows():
+		return startAfterListing
+	default:
+		return startSoon
 	}
-	return startSoon
 }

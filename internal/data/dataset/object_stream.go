@@ -50,11 +50,16 @@ func listSource(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions
 		return found, nil, err
 	}
 	ctx = context.WithValue(ctx, objectStreamKey{}, s)
+	listAgain := func() (listing, error) {
+		s.names = 1
+		return listFiles(ctx, dir, m)
+	}
 	found, err := listFiles(ctx, dir, m)
 	if err == nil && s.isPaused() && s.names > 1 && s.countListed() < s.enough { // some names were short of their share
+		wanted := s.enough
 		s.enough *= s.names
-		found, err = listFiles(ctx, dir, m)
-		s.enough /= s.names
+		found, err = listAgain()
+		s.enough = wanted
 	}
 	isDecided := slices.Contains([]volleyv1.MapFormat{formatFiles, formatSamples, formatParquet}, found.format)
 	isLarge := !s.wantsFirst && s.names <= maxStreamedNames && s.countListed() >= s.enough
@@ -66,7 +71,7 @@ func listSource(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions
 		return found, s, nil
 	default: // the first objects of several names may also be of other kinds than all of them
 		s.enough = 0
-		found, err = listFiles(ctx, dir, m)
+		found, err = listAgain()
 	}
 	s.close()
 	return found, nil, err
@@ -77,7 +82,7 @@ func noteNames(ctx context.Context, count int) {
 	if s, _ := ctx.Value(objectStreamKey{}).(*objectStream); s != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.names = max(s.names, count)
+		s.names += count - 1 // they take the place of one
 	}
 }
 
@@ -123,7 +128,7 @@ func (s *objectStream) countListed() (count int) {
 // listPatterns returns those that have objects, in the order of their texts.
 func (s *objectStream) listPatterns() (patterns []*patternStream) {
 	for _, text := range slices.Sorted(maps.Keys(s.byPattern)) {
-		if p := s.byPattern[text]; p.hasObjects {
+		if p := s.byPattern[text]; p.isFound {
 			patterns = append(patterns, p)
 		}
 	}

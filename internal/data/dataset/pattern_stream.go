@@ -23,20 +23,21 @@ type patternStream struct {
 	// stream is nil if remote.List has found all objects at once.
 	stream *remote.Stream
 	// spans were listed, and no range has their objects yet.
-	spans                  []remote.Span
-	hasObjects, isComplete bool
+	spans []remote.Span
+	// isFound says that listEnough has succeeded.
+	isFound, isComplete bool
 }
 
 // listEnough returns the objects so far in the order of their keys, once there are enough. With enough 0 it lists all.
 func (p *patternStream) listEnough(ctx context.Context, enough int, wantsFirst bool) (objects []remote.Object, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.hasObjects {
+	if !p.isFound {
 		p.stream = remote.OpenStream(ctx, p.pattern)
 		p.spans = nil
 		p.isComplete = false
 	}
-	if p.stream != nil || p.hasObjects {
+	if p.stream != nil || p.isFound {
 		err = p.readSpans(enough, wantsFirst)
 		objects = p.joinSpans(wantsFirst)
 	}
@@ -49,7 +50,7 @@ func (p *patternStream) listEnough(ctx context.Context, enough int, wantsFirst b
 		p.spans = []remote.Span{{Objects: objects}}
 		p.isComplete = true
 	}
-	p.hasObjects = p.hasObjects || err == nil
+	p.isFound = p.isFound || err == nil
 	return objects, err
 }
 
@@ -94,7 +95,7 @@ func (p *patternStream) takeListedSpans() []remote.Span {
 	return spans
 }
 
-// nextSpan lists on, unless isComplete. It returns each further span once, and then io.EOF.
+// nextSpan lists on, and must not be called once isComplete. It returns each further span once, and then io.EOF.
 func (p *patternStream) nextSpan() (remote.Span, error) {
 	span, err := p.stream.Next()
 	p.isComplete = errors.Is(err, io.EOF)
@@ -116,17 +117,22 @@ func (p *patternStream) newMatcher() func(key string) bool {
 // newFilter returns a function that says whether an object of the pattern is no record of it, because it is litter, or
 // belongs to one of some other patterns.
 func (p *patternStream) newFilter(dir string, others []*patternStream) func(remote.Object) bool {
-	var matchers []func(string) bool
+	var ofOthers []func(key string) bool
 	for _, other := range others {
 		if mayOverlap(p.pattern, other.pattern) {
-			matchers = append(matchers, other.newMatcher())
+			matches := other.newMatcher()
+			isLitter := newLitterFilter(dir, other.pattern)
+			ofOthers = append(ofOthers, func(key string) bool { return matches(key) && !isLitter(key) })
 		}
 	}
-	takesLitter := asksForLitter(dir, p.pattern)
+	isLitter := newLitterFilter(dir, p.pattern)
 	return func(o remote.Object) bool {
-		if litter.IsIn(o.Key) {
-			return !takesLitter
-		}
-		return slices.ContainsFunc(matchers, func(matches func(string) bool) bool { return matches(o.Key) })
+		return isLitter(o.Key) || slices.ContainsFunc(ofOthers, func(isOfOther func(string) bool) bool { return isOfOther(o.Key) })
 	}
+}
+
+// newLitterFilter returns a function that says whether a key is litter for which a pattern does not ask.
+func newLitterFilter(dir, pattern string) func(key string) bool {
+	isWanted := asksForLitter(dir, pattern)
+	return func(key string) bool { return !isWanted && litter.IsIn(key) }
 }

@@ -104,17 +104,18 @@ func TestWhenAJobOverObjectsBegins(t *testing.T) {
 		adds, hasUnknownRows, isIrregular, needsRecords bool
 		want                                            jobStart
 	}{
-		"an empty table":             {needsRecords: true, want: startAtOnce},
-		"rows without a run":         {hasUnknownRows: true, want: startAfterListing},
-		"a second run":               {runs: []NotedRun{runOver(all)}, want: startSoon},
-		"a trial":                    {runs: []NotedRun{exactRun(100)}, want: startSoon},
-		"a table of 0.5.0":           {runs: []NotedRun{exactRun(1e6)}, want: startAfterListing},
-		"another prefix is added":    {runs: []NotedRun{runOver("s3://photos/x/*")}, adds: true, isIrregular: true, want: startAtOnce},
-		"it is replaced":             {runs: []NotedRun{runOver("s3://photos/x/*")}, want: startAfterListing},
-		"it was replaced":            {runs: []NotedRun{runOver(all), runOver("s3://photos/x/*")}, want: startSoon},
-		"a part of it is added":      {runs: []NotedRun{runOver("s3://photos/")}, adds: true, want: startSoon},
-		"a part was edited":          {runs: []NotedRun{runOver(all)}, isIrregular: true, want: startAfterListing},
-		"dropping a row is an error": {runs: []NotedRun{runOver(all)}, needsRecords: true, want: startAfterListing},
+		"an empty table":               {needsRecords: true, want: startAtOnce},
+		"rows without a run":           {hasUnknownRows: true, want: startAfterListing},
+		"a second run":                 {runs: []NotedRun{runOver(all)}, want: startSoon},
+		"a trial":                      {runs: []NotedRun{exactRun(100)}, want: startSoon},
+		"a table of 0.5.0":             {runs: []NotedRun{exactRun(1e6)}, want: startAfterListing},
+		"another prefix is added":      {runs: []NotedRun{runOver("s3://photos/x/*")}, adds: true, isIrregular: true, want: startAtOnce},
+		"it is replaced":               {runs: []NotedRun{runOver("s3://photos/x/*")}, want: startAfterListing},
+		"it is replaced after a trial": {runs: []NotedRun{{Map: exactRun(10).Map, Adds: true}, runOver("s3://photos/x/*")}, want: startAfterListing},
+		"it was replaced":              {runs: []NotedRun{runOver(all), runOver("s3://photos/x/*")}, want: startSoon},
+		"a part of it is added":        {runs: []NotedRun{runOver("s3://photos/")}, adds: true, want: startSoon},
+		"a part was edited":            {runs: []NotedRun{runOver(all)}, isIrregular: true, want: startAfterListing},
+		"dropping a row is an error":   {runs: []NotedRun{runOver(all)}, needsRecords: true, want: startAfterListing},
 	} {
 		now := runOver(all).Map
 		now.Format = formatFiles
@@ -145,14 +146,15 @@ func TestSeveralFoldersHaveEachObjectOnce(t *testing.T) {
 	}
 	serveKeys(t, append(keys, "few/1.jpg", "few/Thumbs.db"))
 	for over, want := range map[string]uint64{
-		"{c,a}/*.jpg":                200,
-		"{a,none,a/b}/*.jpg":         200,
-		"{a/**,a/b/*,a/0*}":          200,
-		"d{1..2}/*.jpg":              200,
-		"a/\nc/*.jpg\nfew/":          301,
-		"a/*.jpg\na/0*\na/*.jpg":     100,
-		"c/001.jpg\nc/*\nd1/001.jpg": 101,
-		"few/1.jpg\na/b/*\n{a,c}/**": 301,
+		"{c,a}/*.jpg":                           200,
+		"{a,none,a/b}/*.jpg":                    200,
+		"{a/**,a/b/*,a/0*}":                     200,
+		"few/Thumbs.db\nfew/\nf*/Thumbs.db\nc/": 102,
+		"d{1..2}/*.jpg":                         200,
+		"a/\nc/*.jpg\nfew/":                     301,
+		"a/*.jpg\na/0*\na/*.jpg":                100,
+		"c/001.jpg\nc/*\nd1/001.jpg":            101,
+		"few/1.jpg\na/b/*\n{a,c}/**":            301,
 	} {
 		planned, total := listByUnit(t, "s3://photos/"+strings.ReplaceAll(over, "\n", "\ns3://photos/"), false, TableNotes{})
 		if total != want || !planned.GetUnits().GetIsOpen() {

@@ -112,7 +112,8 @@ func (r *Reader) HasSmallFiles() bool { return r.whole.hasSmallFiles() }
 //
 //	{"file": 3, "name": "a.parquet", "size": 9000, "record": 1017, "row": 17, "count": 256, "partitions": {"year": 2024}}
 //
-// record counts in the data set, and row in the file. A shard with members that DataSet.schema lacks has "columns" too. It reads no data, but fails if a local file has changed.
+// record counts in the data set, and row in the file. A shard with members that DataSet.schema lacks has "columns" too.
+// It reads no data, but fails if a local table has changed. For files, see HasSmallFiles.
 func (r *Reader) AppendPieces(dst []byte, runs ...sharding.Run) (_ []byte, err error) {
 	if r.whole.isFiles() {
 		return appendRunsOfFiles(dst, runs), nil

@@ -25,7 +25,7 @@ const (
 	recordsAreSamples = "samples"
 )
 
-// bytesColumn is the content of a record that is a file, which a program with Map.typed reads itself.
+// bytesColumn is the content of a record that is a file, which only a program with Map.typed gets.
 const bytesColumn = "bytes"
 
 // schema is the content of DataSet.schema.

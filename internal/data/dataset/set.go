@@ -41,6 +41,8 @@ type Set struct {
 	selected      selection
 	// hasPieces: see Reader.HasPieces.
 	hasPieces bool
+	// fileColumns are those that a program with Map.typed wants of records that are files; otherwise nil.
+	fileColumns []string
 	// small is shared by the copies of a set.
 	small *smallFiles
 	// globRoot is empty unless the records have relativeColumns.
@@ -112,10 +114,16 @@ func Open(ctx context.Context, spec *volleyv1.JobSpec, blobs Blobs) (*Set, error
 	if len(spec.GetSpace().GetMap().GetColumns()) > 0 {
 		s.selectedNames, s.selected = data.GetColumns(), newSelection(data.GetColumns())
 	}
-	s.small = new(smallFiles)
-	var described struct{ Records string }
+	var described struct {
+		Records, NamePrefix string
+		Columns             []string
+	}
 	if err := json.Unmarshal([]byte(data.GetSchema()), &described); err == nil && !s.isFiles() && !s.grows {
 		s.hasPieces = described.Records == recordsAreParquet || described.Records == recordsAreSamples
+	}
+	s.small = &smallFiles{namePrefix: described.NamePrefix}
+	if described.Records == recordsAreFiles {
+		s.fileColumns = described.Columns
 	}
 	if data.GetOpenColumns() && !s.isFiles() {
 		return s, nil
@@ -358,7 +366,7 @@ func (s *Set) HasCellFiles() bool { return s.cells != nil }
 
 // NeedsFetching reports whether tasks get copies of the records, or of some files that cells name.
 func (s *Set) NeedsFetching() bool {
-	wantsOnlyNames := s.units != nil && !s.selected.has(bytesColumn) && !s.selected.has("path")
+	wantsOnlyNames := s.units != nil && !slices.Contains(s.fileColumns, bytesColumn) && !slices.Contains(s.fileColumns, "path")
 	return (s.IsRemote() && !wantsOnlyNames) || s.cells.needsFetching()
 }
 

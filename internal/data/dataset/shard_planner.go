@@ -118,7 +118,9 @@ func (p *shardPlanner) plan(ctx context.Context, adds bool, o UnitOptions) (*uni
 	if err := errors.Join(compareKeptColumns(b, list.GetUnits(), wasRead), compareKeys(b, list.GetUnits(), readPiece)); err != nil {
 		return nil, err
 	}
+	planned := len(list.GetUnits())
 	p.leaveSamplesToTasks(list, choice)
+	b.schema.RemoteFiles = max(b.schema.RemoteFiles-(planned-len(list.GetUnits())), 0)
 	plan := &unitPlan{data: b.data, list: list, listed: p.shards, ambiguity: b.ambiguity}
 	plan.warnings = finding.Append(b.warnings, p.listDamage().toWarning())
 	plan.mayLoseRows = slices.ContainsFunc(p.shards, func(u *volleyv1.Unit) bool {
@@ -151,7 +153,7 @@ func (p *shardPlanner) listUnitsWithSchema(ctx context.Context, choice *shardCho
 // leaveSamplesToTasks makes the shards unread again that have only told the columns, and follow an unread one. So a job
 // with one slot writes its rows in the order of the source.
 func (p *shardPlanner) leaveSamplesToTasks(list *volleyv1.UnitList, choice *shardChoice) {
-	if len(list.GetUnread()) == 0 {
+	if len(list.GetUnread()) == 0 || len(choice.triedKeys) > 0 { // the job must know where it has those
 		return
 	}
 	leading := countLeadingRecords(list)

@@ -4,7 +4,6 @@ package dataset
 
 import (
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -34,23 +33,15 @@ type smallFiles struct {
 
 // hasSmallFiles reports whether the records are local files with Map.typed, all of them small, whose contents are wanted.
 func (s *Set) hasSmallFiles() bool {
-	if !s.isFiles() || s.IsRemote() || s.grows {
+	if !s.isFiles() || s.IsRemote() || s.grows || !slices.Contains(s.fileColumns, bytesColumn) {
 		return false
 	}
 	s.small.once.Do(func() {
-		var described struct {
-			Columns    []string
-			NamePrefix string
-		}
-		if json.Unmarshal([]byte(s.data.GetSchema()), &described) != nil || !slices.Contains(described.Columns, bytesColumn) {
-			return
-		}
 		for _, f := range s.index.files.eachFile {
 			if f.size > maxSmallFileBytes || !utf8.ValidString(f.name) {
 				return
 			}
 		}
-		s.small.namePrefix = described.NamePrefix
 		s.small.areRead = utf8.ValidString(s.at.dir)
 	})
 	return s.small.areRead

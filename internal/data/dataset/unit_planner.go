@@ -22,7 +22,7 @@ type UnitOptions struct {
 	Table TableNotes
 	// Slots is about how many tasks of the job may run at once.
 	Slots uint64
-	// NeedsAllRecords says that the job keeps the rows of other programs, or is refused if it drops any.
+	// NeedsAllRecords says that the job reuses no rows, or also those of other programs, or is refused if it drops any.
 	NeedsAllRecords bool
 	// OnProgress is called often with what has been done so far, such as "listed 12 objects". Calls do not overlap.
 	OnProgress func(format string, counts ...uint64)

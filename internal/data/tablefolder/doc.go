@@ -53,7 +53,9 @@
 // moves parts in (updateTable in publisher.go). A job that ends merges its files, and removes the runs that tell nothing more.
 //
 // The run of a job that is planned by unit lists its units, which say what the next submit need not read (planUnits in
-// units.go). With them, it is a run like any other.
+// units.go). With them, it is a run like any other. While a job with UnitPlan.holds_back_rows lists its source, its
+// publisher only stages parts and writes the run (holdBackRows in publisher.go). If the job ends before its listing, a later
+// one reuses those parts, but does not keep them beside the table's rows for the same records (heldBackParts in units.go).
 //
 // A submit pairs its records with those of each run (readHistory in history.go), and the coordinator decides which runs
 // count. A job that adds keeps the rows of all records whose keys it does not have (findStayingRows in key_set.go).

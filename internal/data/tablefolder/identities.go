@@ -153,6 +153,9 @@ func storeIdentities(ctx context.Context, o *Options, data *volleyv1.DataSet) er
 	}
 	return inParallel(ctx, missing, func(p *volleyv1.IdentityPiece) error {
 		content, err := fetchPiece(ctx, o, p)
+		if isLost(err) && data.GetUnits() != nil { // only a deleted table had it; the next submit makes it again
+			return nil
+		}
 		if err != nil {
 			return fmt.Errorf("copy the identities of the records to %s: %w", o.To, err)
 		}

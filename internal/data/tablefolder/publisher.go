@@ -73,6 +73,8 @@ type Publisher struct {
 	// For a job that adds: the parts with rows of other records, and the paths of the columns that the table had.
 	stayingParts []*tablePart
 	oldColumns   map[string]bool
+	// heldBack stay staged, with their runs. It is nil for a job that replaces the table.
+	heldBack heldBackParts
 
 	// listing is the last one of the folder, and whole says what becomes of its whole files.
 	listing  *listing
@@ -341,7 +343,8 @@ func (p *Publisher) keepOtherRecords(ctx context.Context, l *listing) error {
 		return err
 	}
 	p.replaced = replacement{adds: true, keys: []*keySet{{options: o, spec: p.run.spec}}}
-	inTable := slices.DeleteFunc(l.listInTable(), func(f *partFile) bool { return isHeldBack(f, runs) })
+	p.heldBack = findHeldBackParts(runs)
+	inTable := slices.DeleteFunc(l.listInTable(), p.heldBack.has)
 	staying, err := findStayingRows(ctx, runs, indexFiles(inTable), l.listResurfaced(), p.replaced.keys...)
 	if err != nil {
 		return err
@@ -666,7 +669,7 @@ func (p *Publisher) removeLeftovers(ctx context.Context, parts []*tablePart) err
 	byJob := map[uint64][]string{}
 	for _, t := range parts {
 		for _, f := range t.files {
-			if !f.isPublished && f.aside == nil {
+			if !f.isPublished && f.aside == nil && (!p.heldBack.has(f) || !t.selected.Empty()) {
 				byJob[f.job] = append(byJob[f.job], f.path)
 			}
 		}
@@ -799,6 +802,9 @@ func (p *Publisher) removeOldRecords(ctx context.Context, parts []*tablePart) er
 		isAllVouched := newest != nil && t.staying.Empty() && len(newest.message.GetKeptReceipts()) == 0 // no older run is needed for it
 		if t.chosen != nil && !isAllVouched {
 			held.files = append(held.files, t.chosen)
+		}
+		if t.selected.Empty() {
+			held.files = append(held.files, slices.DeleteFunc(slices.Clone(t.files), func(f *partFile) bool { return !p.heldBack.has(f) })...)
 		}
 	}
 	plan, err := planRunFiles(ctx, o, newest, slices.Concat(held.files, held.aside))

@@ -45,7 +45,6 @@ func Restore(ctx context.Context, to string, id int64) (Restored, error) {
 	if err != nil {
 		return Restored{}, err
 	}
-	inTable := l.listInTable()
 	l.aside = slices.DeleteFunc(l.aside, func(f *partFile) bool { return f.aside.drop != id || f.countRows() == 0 })
 	if len(l.aside) == 0 {
 		return Restored{}, fmt.Errorf("the files in %s with the ID %d cannot be read", asideFolder, id)
@@ -54,6 +53,8 @@ func Restore(ctx context.Context, to string, id int64) (Restored, error) {
 	if err != nil {
 		return Restored{}, err
 	}
+	p.heldBack = findHeldBackParts(runs)
+	inTable := slices.DeleteFunc(l.listInTable(), p.heldBack.has)
 	returning := findReturningRows(l.aside, slices.Concat(inTable, l.manifest.listOriginals(l.aside)))
 	if err := p.planReplacement(ctx, l, runs, returning); err != nil {
 		return Restored{}, err

@@ -37,10 +37,24 @@ func holdsBackRows(spec *volleyv1.JobSpec) bool { return dataOf(spec).GetUnits()
 
 func (r *run) holdsBackRows() bool { return r.message.GetFacts().GetHoldsBackRows() }
 
-// isHeldBack reports whether a part was staged by a job that has left the earlier rows of its records in the table.
-func isHeldBack(f *partFile, runs []*run) bool {
-	return !f.isPublished && slices.ContainsFunc(runs, func(r *run) bool { return r.holdsBackRows() && r.id.job == f.job })
+// heldBackParts has the ids of the parts that only runs with RunFacts.holds_back_rows name. The table may have other
+// rows for their records, so they enter it only if a job reuses them.
+type heldBackParts map[uint64]bool
+
+func findHeldBackParts(runs []*run) heldBackParts {
+	ids := heldBackParts{}
+	others := slices.DeleteFunc(slices.Clone(runs), (*run).holdsBackRows)
+	if len(others) == len(runs) {
+		return ids
+	}
+	namedByOthers := collectNamedRows(others)
+	for id := range collectNamedRows(runs) {
+		ids[id] = namedByOthers[id] == nil
+	}
+	return ids
 }
+
+func (ids heldBackParts) has(f *partFile) bool { return ids[f.id] && !f.isPublished && f.aside == nil }
 
 // hasIrregularRows is dataset.TableNotes.HasIrregularRows.
 func hasIrregularRows(l *listing, runs []*run) bool {

@@ -27,7 +27,7 @@ const (
 var ErrNoRanges = errors.New("the server does not list these objects in the order of their keys")
 
 // Span has all objects whose keys are greater than After and at most Through, in order. An empty bound is none.
-// The spans of a listing fit together without gaps. For a pattern with several folders, the bounds say only that.
+// The spans of a listing fit together without gaps. If a pattern has several folders, each bound begins with the number of one.
 type Span struct {
 	After, Through string
 	Objects        []Object

@@ -28,7 +28,7 @@ type Stream struct {
 }
 
 // OpenStream begins to list what a pattern matches, with any number of objects, until ctx ends. It returns nil for a
-// name without wildcards, also inside braces, and for a pattern that List would refuse.
+// name without wildcards, for braces of which an alternative has none, and for a pattern that List would refuse.
 func OpenStream(ctx context.Context, pattern string) *Stream {
 	bucket, key, err := splitURL(pattern)
 	if err != nil || storeQuery.MatchString(pattern) || len(key) > maxPattern || strings.HasSuffix(key, "/") {
