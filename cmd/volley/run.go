@@ -558,6 +558,9 @@ func (r *runner) printPlan(ctx context.Context, plan *launch.Plan) error {
 		if r.output == nil || l.Size > 1 {
 			line = sizeText(l.Spec, l.Size)
 		}
+		if l.Spec.GetSpace().GetMap().GetData().GetUnits().GetIsOpen() {
+			line += "; more follow while the source is listed"
+		}
 		r.printPlanLine(line, plan, forecast)
 		if r.listsDetails() {
 			printCommandsOfLine(ctx, r)

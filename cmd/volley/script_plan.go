@@ -24,9 +24,6 @@ func showPlan(ctx context.Context, r *runner, plan *launch.Plan) error {
 		plan = launch.NewPlan(r.job, assumed)
 		plan.Warnings = finding.Unite(warnings, plan.Warnings)
 	}
-	if plan.Details == nil && r.job.Spec.GetSpace().GetMap().GetData().GetUnits().GetIsOpen() {
-		plan.Reasons = []string{"more follow while the source is listed"}
-	}
 	var text strings.Builder
 	printer := *r
 	printer.messages = &text

@@ -3,6 +3,7 @@
 package state
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,7 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/volley-batch/volley/internal/data/inventory"
+	"github.com/volley-batch/volley/internal/data/rows"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -171,16 +172,14 @@ func listReusedRecords(m *mapRecords, op *journalv1.AddUnits) (*sharding.Set, er
 		end += u.GetRecords()
 	}
 	reused := new(sharding.Set)
-	isValid := true
-	err := inventory.EachReceipt(op.GetReceipts(), func(r inventory.ReceiptRun) {
-		isValid = isValid && next <= r.FirstRecord && r.FirstRecord < end && r.Records <= end-r.FirstRecord
-		if isValid {
-			reused.AddRange(r.FirstRecord, r.Records)
-			next = r.RecordRun().End()
+	for e, err := range rows.ReadRuns(bytes.NewReader(op.GetReceipts())) {
+		receipt, isReceipt := e.Receipt()
+		isInOrder := next <= e.Record && e.Record < end && receipt.Records <= end-e.Record
+		if err != nil || !isReceipt || !isInOrder {
+			return nil, fmt.Errorf("%w: the receipts are not those of the new records, in their order", ErrInvalid)
 		}
-	})
-	if err != nil || !isValid {
-		return nil, fmt.Errorf("%w: the receipts are not those of the new records, in their order", ErrInvalid)
+		reused.AddRange(e.Record, receipt.Records)
+		next = e.Record + receipt.Records
 	}
 	return reused, nil
 }

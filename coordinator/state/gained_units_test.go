@@ -6,7 +6,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/volley-batch/volley/internal/data/inventory"
 	"github.com/volley-batch/volley/internal/data/rows"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -58,7 +57,7 @@ func TestRangesComeWithTheRowsThatTheTableHas(t *testing.T) {
 	add := func(done ...sharding.Run) *journalv1.Entry {
 		op := &journalv1.AddUnits{Job: 1, Units: []*volleyv1.Unit{{Records: 10, RecordsPerTask: 4}, {Records: 5}}}
 		for _, run := range done {
-			op.Receipts = inventory.AppendReceipt(op.Receipts, inventory.ReceiptRun{FirstRecord: run.First, Receipt: rows.Receipt{Part: 7, Records: run.Count, Rows: 1}})
+			op.Receipts = rows.Append(op.Receipts, rows.Entry{Record: run.First, Text: rows.Receipt{Part: 7, Records: run.Count, Rows: 1}.AppendTo(nil)})
 		}
 		return &journalv1.Entry{Op: &journalv1.Entry_AddUnits{AddUnits: op}}
 	}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/data/dataset"
-	"github.com/volley-batch/volley/internal/data/inventory"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -142,18 +141,13 @@ func toBlobs(contents map[string][]byte) (blobs []client.Blob) {
 }
 
 // reuseRows returns AddUnitsRequest.receipts. It gives each unit only as many tasks as its other records need.
-func (a RangeAdder) reuseRows(ctx context.Context, units []*volleyv1.Unit, firstRecord uint64, contents map[string][]byte) (encoded []byte, _ error) {
+func (a RangeAdder) reuseRows(ctx context.Context, units []*volleyv1.Unit, firstRecord uint64, contents map[string][]byte) ([]byte, error) {
 	if a.Job.ranges == nil {
 		return nil, nil
 	}
-	receipts, err := a.Job.ranges.Match(ctx, units, contents)
+	done, receipts, err := a.Job.ranges.Match(ctx, units, contents)
 	if err != nil {
 		return nil, fmt.Errorf("results.to: %w", err)
-	}
-	done := new(sharding.Set)
-	for _, r := range receipts {
-		encoded = inventory.AppendReceipt(encoded, r)
-		done.AddRange(r.FirstRecord, r.Records)
 	}
 	for _, u := range units {
 		todo := u.GetRecords()
@@ -163,7 +157,7 @@ func (a RangeAdder) reuseRows(ctx context.Context, units []*volleyv1.Unit, first
 		u.RecordsPerTask = min(u.GetRecordsPerTask()*u.GetRecords()/max(todo, 1), u.GetRecords())
 		firstRecord += u.GetRecords()
 	}
-	return encoded, nil
+	return receipts, nil
 }
 
 // announceDrops says what the plan of a complete listing would have said about the table, and refuses as that would.

@@ -173,13 +173,25 @@ func (m *RangeMatcher) Begin(ctx context.Context, reusedRuns []int64, planned []
 			m.runs = append(m.runs, indexRun(r, m.inventory, files))
 		}
 	}
-	_, err := m.Match(ctx, planned, nil)
+	_, err := m.takeRows(ctx, planned, nil)
 	return err
 }
 
-// Match takes the job's next units, and returns the receipts of their done records in the order of those. contents has
-// pieces of theirs by digest. It may lack those that Options.ReadBlob or the table has.
-func (m *RangeMatcher) Match(ctx context.Context, units []*volleyv1.Unit, contents map[string][]byte) ([]inventory.ReceiptRun, error) {
+// Match takes the job's next units, and returns their done records with AddUnitsRequest.receipts. contents has pieces of
+// theirs by digest. It may lack those that Options.ReadBlob or the table has.
+func (m *RangeMatcher) Match(ctx context.Context, units []*volleyv1.Unit, contents map[string][]byte) (done *sharding.Set, receipts []byte, _ error) {
+	taken, err := m.takeRows(ctx, units, contents)
+	slices.SortFunc(taken, compareFirstRecords)
+	done = new(sharding.Set)
+	for _, r := range taken {
+		done.AddRange(r.FirstRecord, r.Records)
+		receipts = inventory.AppendReceipt(receipts, r)
+	}
+	return done, receipts, err
+}
+
+// takeRows is Match without the encoding, in no order.
+func (m *RangeMatcher) takeRows(ctx context.Context, units []*volleyv1.Unit, contents map[string][]byte) ([]inventory.ReceiptRun, error) {
 	read := func(p placedPiece) ([]uint64, error) {
 		if ids, ok := dataset.IdentitiesInPiece(p.IdentityPiece, contents[string(p.GetDigest())]); ok {
 			return ids, nil
@@ -226,7 +238,6 @@ func (m *RangeMatcher) Match(ctx context.Context, units []*volleyv1.Unit, conten
 	for _, r := range unpublished { // what the table has comes before what was set aside
 		take(r)
 	}
-	slices.SortFunc(taken, compareFirstRecords)
 	return taken, nil
 }
 

@@ -72,14 +72,14 @@ func (l *forgetfulLab) submitWhileListing(rng *rand.Rand, source records, adds b
 	l.must(opened.Ranges.Begin(l.Context(), reusedRuns, nil))
 	done := map[uint64]bool{}
 	for some := range slices.Chunk(units, 3) {
-		receipts, err := opened.Ranges.Match(l.Context(), some, nil)
+		_, receipts, err := opened.Ranges.Match(l.Context(), some, nil)
 		l.must(err)
-		for _, r := range receipts {
+		l.must(inventory.EachReceipt(receipts, func(r inventory.ReceiptRun) {
 			for n := range r.Records {
 				done[r.FirstRecord+n] = true
 				j.addReceipt(inventory.ReceiptRun{FirstRecord: r.FirstRecord + n, Receipt: r.Slice(n, 1)})
 			}
-		}
+		}))
 	}
 	_, j.dropped, err = opened.Ranges.Finish(l.Context())
 	l.must(err)

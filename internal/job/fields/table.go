@@ -258,6 +258,8 @@ var table = []message{
 		{"unread", 11, nobody, 0, ""},
 		{"is_open", 11, nobody, 0, ""},
 		{"source_version", 11, nobody, 0, ""},
+		{"holds_back_rows", 11, nobody, 0, ""},
+		{"reused_runs", 11, nobody, 0, ""},
 	}},
 	{"IdentityPiece", []row{
 		{"digest", 7, nobody, 0, ""},
