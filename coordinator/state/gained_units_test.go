@@ -67,7 +67,8 @@ func TestRangesComeWithTheRowsThatTheTableHas(t *testing.T) {
 	s = applyAndReread(t, s, add(sharding.Run{First: 12, Count: 2}, sharding.Run{First: 13, Count: 1}), ErrInvalid, "not those of the new records")
 	s = applyAndReread(t, s, add(sharding.Run{First: 10, Count: 2}, sharding.Run{First: 12, Count: 3}, sharding.Run{First: 20, Count: 5}), nil, "")
 	j := s.Job(1)
-	if j.Size != 5 || j.Counts().GetSkipped() != 2 || !j.taskSucceeded(1) || !j.taskSucceeded(4) || j.ready.Len() != 3 {
+	areReused := j.taskSucceeded(1) && j.taskSucceeded(4) && j.Counts().GetSkipped() == 2
+	if j.Size != 5 || !areReused || j.ready.Len() != 3 {
 		t.Errorf("tasks 1 and 4 of 5 should be done, and the counts are %v", j.Counts())
 	}
 	if done := j.DoneRecords(2); !slices.Equal(done, []sharding.Run{{Count: 1}}) || j.RecordCounts().GetReused() != 10 || !HoldsBackRows(j) {

@@ -118,7 +118,8 @@ func (s *Session) batchBytes() int {
 // gather makes the records for an ask ready, or begins to fetch them. from is not empty.
 func (s *Session) gather(from []*supply, a ask) (batchPlan, shortage) {
 	readsPieces := a.references && (a.files || !from[0].queue.PiecesAreFiles)
-	plan, room := batchPlan{from: from, hasPieces: readsPieces && from[0].queue.Pieces != nil}, s.batchBytes()
+	plan := batchPlan{from: from, hasPieces: readsPieces && from[0].queue.Pieces != nil}
+	room := s.batchBytes()
 	wantsFields := !plan.hasPieces || a.values
 	plan.hasText = wantsFields || from[0].queue.NamedFiles != nil
 	if plan.hasPieces && s.fetching != nil {

@@ -264,7 +264,8 @@ func (s *Session) serveRequest(c *Conn, r *request) {
 			s.notify() // the timeout for records begins
 		}
 		s.judge.largestAsk = max(s.judge.largestAsk, r.next)
-		s.asks, s.usesSocket = append(s.asks, ask{c, r.next, r.references, r.values, r.files}), true
+		s.asks = append(s.asks, ask{c, r.next, r.references, r.values, r.files})
+		s.usesSocket = true
 	}
 }
 

@@ -104,8 +104,10 @@ func hasLatePath(spec *volleyv1.JobSpec) bool {
 // inventory of its submit.
 func reopenTable(ctx context.Context, c *client.Client, user string, j *Job) error {
 	spec := j.Spec
-	hasUnits := spec.GetSpace().GetMap().GetData().GetUnits() != nil // only the submit can compare those
-	if !spec.GetResults().GetWrittenByTasks() || spec.GetDeferred() != nil || hasUnits || !companion.SeesTable(ctx, spec) {
+	if spec.GetSpace().GetMap().GetData().GetUnits() != nil { // only the submit can compare those
+		return nil
+	}
+	if !spec.GetResults().GetWrittenByTasks() || spec.GetDeferred() != nil || !companion.SeesTable(ctx, spec) {
 		return nil
 	}
 	wasOpened := spec.GetResults().GetFolderId() != ""

@@ -35,7 +35,8 @@ func planUnits(ctx context.Context, t tableOpener, spec *volleyv1.JobSpec, notes
 	}
 	o.Slots = cmp.Or(spec.GetConcurrency(), o.Slots)
 	refusesDrops := finding.ActionFor(spec.GetWarningRules(), finding.RowsDropped.New(spec.GetResults().GetTo(), "")) == finding.Fail
-	o.NeedsAllRecords = refusesDrops || !t.reuses || j.submission.KeepDone || spec.GetProvenance().GetAccept()
+	keepsAllRows := j.submission.KeepDone || spec.GetProvenance().GetAccept()
+	o.NeedsAllRecords = refusesDrops || !t.reuses || keepsAllRows
 	units, warnings, err := j.Data.PlanUnits(ctx, spec, o)
 	if err != nil {
 		return nil, &sourceError{err}

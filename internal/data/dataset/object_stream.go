@@ -55,7 +55,8 @@ func listSource(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions
 		return listFiles(ctx, dir, m)
 	}
 	found, err := listFiles(ctx, dir, m)
-	if err == nil && s.isPaused() && s.names > 1 && s.countListed() < s.enough { // some names were short of their share
+	hasShortNames := s.names > 1 && s.countListed() < s.enough // with fewer objects than their share
+	if err == nil && s.isPaused() && hasShortNames {
 		wanted := s.enough
 		s.enough *= s.names
 		found, err = listAgain()
@@ -63,11 +64,12 @@ func listSource(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions
 	}
 	isDecided := slices.Contains([]volleyv1.MapFormat{formatFiles, formatSamples, formatParquet}, found.format)
 	isLarge := !s.wantsFirst && s.names <= maxStreamedNames && s.countListed() >= s.enough
+	hasManyObjects := err == nil && isLarge && found.format == formatFiles
 	switch {
 	case !s.isPaused():
 	case err != nil && s.names == 1:
 	case err == nil && s.wantsFirst && isDecided: // tables of text may be the first few among other files
-	case err == nil && isLarge && found.format == formatFiles && o.MayPlanUnits(false):
+	case hasManyObjects && o.MayPlanUnits(false):
 		return found, s, nil
 	default: // the first objects of several names may also be of other kinds than all of them
 		s.enough = 0

@@ -163,7 +163,8 @@ func (p *shardPlanner) leaveSamplesToTasks(list *volleyv1.UnitList, choice *shar
 	firstUnread := list.GetUnread()[0].GetName()
 	list.Units = slices.DeleteFunc(list.GetUnits(), func(u *volleyv1.Unit) bool {
 		sample := p.samples[versionOf(u)]
-		isLate := sample != nil && u.GetName() > firstUnread && choice.known[versionOf(u)] == nil && !choice.mustCompare(u)
+		mayHaveRows := choice.known[versionOf(u)] != nil || choice.mustCompare(u)
+		isLate := sample != nil && u.GetName() > firstUnread && !mayHaveRows
 		if isLate {
 			list.Unread = append(list.Unread, proto.CloneOf(sample))
 		}

@@ -33,7 +33,7 @@ type smallFiles struct {
 
 // hasSmallFiles reports whether the records are local files with Map.typed, all of them small, whose contents are wanted.
 func (s *Set) hasSmallFiles() bool {
-	if !s.isFiles() || s.IsRemote() || s.grows || !slices.Contains(s.fileColumns, bytesColumn) {
+	if s.IsRemote() || s.grows || !slices.Contains(s.fileColumns, bytesColumn) {
 		return false
 	}
 	s.small.once.Do(func() {

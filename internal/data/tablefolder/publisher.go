@@ -669,7 +669,8 @@ func (p *Publisher) removeLeftovers(ctx context.Context, parts []*tablePart) err
 	byJob := map[uint64][]string{}
 	for _, t := range parts {
 		for _, f := range t.files {
-			if !f.isPublished && f.aside == nil && (!p.heldBack.has(f) || !t.selected.Empty()) {
+			isSpared := p.heldBack.has(f) && t.selected.Empty()
+			if !f.isPublished && f.aside == nil && !isSpared {
 				byJob[f.job] = append(byJob[f.job], f.path)
 			}
 		}

@@ -31,11 +31,11 @@ type Stream struct {
 // name without wildcards, for braces of which an alternative has none, and for a pattern that List would refuse.
 func OpenStream(ctx context.Context, pattern string) *Stream {
 	bucket, key, err := splitURL(pattern)
-	if err != nil || storeQuery.MatchString(pattern) || len(key) > maxPattern || strings.HasSuffix(key, "/") {
+	if err != nil || storeQuery.MatchString(pattern) || len(key) > maxPattern {
 		return nil
 	}
 	p, err := parsePattern(key)
-	if err != nil || slices.ContainsFunc(p.scopes, func(s scope) bool { return s.exact }) {
+	if err != nil || strings.HasSuffix(key, "/") || slices.ContainsFunc(p.scopes, func(s scope) bool { return s.exact }) {
 		return nil
 	}
 	s := &Stream{pattern: p, spans: make(chan Span)}
