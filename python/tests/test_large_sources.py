@@ -421,6 +421,12 @@ def put_days(project):
     Path("label.py").write_text(SCRIPT.replace('photos = batch["jpg" if "jpg" in batch else "bytes"]', 'photos = batch["file"]'))
 
 
+def count_done_records():
+    """Count those that the newest job has computed and reported."""
+    shown = json.loads(subprocess.check_output([os.environ["VOLLEY_BINARY"], "show", "batches-output", "--output=json"]))
+    return int(shown.get("job", shown)["records"].get("done", 0))
+
+
 def read_names():
     return [url.removeprefix("s3://photos/") for url in sorted(pd.read_parquet("output")["file"])]
 
@@ -437,7 +443,7 @@ def test_later_runs_work_during_the_listing_and_drop_rows_after_it(project):
     with HeldListing(bucket, "124"):
         script = project.start(columns=["file"])
         wait_until(lambda: len(project.list_calls()) == 3)
-        wait_until(lambda: list(Path().glob("output/_volley/staged/*")))
+        wait_until(lambda: count_done_records() == 3)
         script.send_signal(signal.SIGINT)
         script.communicate()
     wait_until(lambda: not is_anybody_in(Path.cwd()))
@@ -446,8 +452,7 @@ def test_later_runs_work_during_the_listing_and_drop_rows_after_it(project):
 
     project.lose_state()
     bucket.put("125/late.jpg", b"")
-    again = project.run(columns=["file"])
-    assert "s3://photos/125/late.jpg" in again and len(again) < 4 and not bucket.bytes_read
+    assert project.run(columns=["file"]) == ["s3://photos/125/late.jpg"] and not bucket.bytes_read
     assert "4 rows of the table will be dropped" in project.errors
     assert read_names() == sorted(bucket.objects) and project.output.split() == [str(len(bucket.objects))]
 
@@ -458,7 +463,8 @@ def test_rows_that_were_held_back_are_not_doubled_by_an_added_source(project):
     project.run(columns=["file"])
     with HeldListing(project.bucket, "124"):
         script = project.start(factor=2, columns=["file"])
-        wait_until(lambda: list(Path().glob("output/_volley/staged/*")))
+        wait_until(project.list_calls)
+        wait_until(count_done_records)
         script.send_signal(signal.SIGINT)
         script.communicate()
     wait_until(lambda: not is_anybody_in(Path.cwd()))
