@@ -121,6 +121,10 @@ func (f *follower) sendNewRecords(ctx context.Context, progress *Progress, ended
 	defer l.entries.Close()
 	l.req = f.req
 	l.findPositions()
+	l.order = dataset.NewPlainOrder(layout.Records())
+	if ended && f.sent.Empty() { // otherwise a further unit could change the indexes that were sent
+		l.order = dataset.NewSourceOrder(f.points.Set)
+	}
 	if l.states, err = ReadRecordStates(ctx, l.engine, progress, layout, false); err != nil {
 		return err
 	}
@@ -145,7 +149,7 @@ func (f *follower) sendNewRecords(ctx context.Context, progress *Progress, ended
 				return err
 			}
 		}
-		return SendRows(f.stream, batch, 0)
+		return SendRows(f.stream, l.withIndexes(batch), 0)
 	})
 }
 
@@ -155,7 +159,7 @@ func (f *follower) readNewRows(ctx context.Context, l *recordLister, fresh *shar
 		switch {
 		case e.Failed || f.sent.Contains(e.Record):
 		case e.Record < f.points.Set.Records() && fresh.Contains(e.Record):
-			return l.entries.Add(e)
+			return l.addEntry(e)
 		default:
 			f.early[e.Record] = bytes.Clone(e.Text)
 		}

@@ -51,7 +51,9 @@ type recordLister struct {
 	states *RecordStates
 	// positions maps records to their positions in the layout.
 	positions sharding.Renumbering
-	// entries has the rows and errors of the listed records.
+	// order gives the records their indexes. Until it is sent, a Child has the record's number instead.
+	order dataset.SourceOrder
+	// entries has the rows and errors of the listed records, by their indexes.
 	entries *rows.Sorter
 	merger  rowMerger
 }
@@ -80,7 +82,7 @@ func (l *recordLister) list(stream grpc.ServerStreamingServer[volleyv1.ListResul
 	left, ranked := cmp.Or(l.req.GetLimit(), math.MaxUint64), uint64(0)
 	send := func(batch []*volleyv1.Child) error {
 		batch = batch[:min(uint64(len(batch)), left)]
-		err := SendRows(stream, batch, ranked)
+		err := SendRows(stream, l.withIndexes(batch), ranked)
 		if left, ranked = left-uint64(len(batch)), 0; err == nil && left == 0 {
 			return errListed
 		}
@@ -103,6 +105,20 @@ func (l *recordLister) list(stream grpc.ServerStreamingServer[volleyv1.ListResul
 	return err
 }
 
+// withIndexes changes the records of a batch for sending, and returns it.
+func (l *recordLister) withIndexes(batch []*volleyv1.Child) []*volleyv1.Child {
+	for _, c := range batch {
+		c.Index = l.order.IndexOf(c.GetIndex())
+	}
+	return batch
+}
+
+// addEntry adds that of a wanted record.
+func (l *recordLister) addEntry(e rows.Entry) error {
+	e.Record = l.order.IndexOf(e.Record)
+	return l.entries.Add(e)
+}
+
 // readStates reads what has become of the records, and returns those that may
 // be in the requested states.
 func (l *recordLister) readStates(ctx context.Context, byMetric bool) (wanted *sharding.Bitmap, err error) {
@@ -114,6 +130,7 @@ func (l *recordLister) readStates(ctx context.Context, byMetric bool) (wanted *s
 		return nil, err
 	}
 	layout := l.points.Set.Layout()
+	l.order = dataset.NewSourceOrder(l.points.Set)
 	if l.states, err = ReadRecordStates(ctx, l.engine, j, layout, false); err != nil {
 		return nil, err
 	}
@@ -139,9 +156,12 @@ func (l *recordLister) readStates(ctx context.Context, byMetric bool) (wanted *s
 // narrowToPage drops records that first_index and limit leave out, so that their rows are not sorted.
 func (l *recordLister) narrowToPage(wanted *sharding.Bitmap, records uint64) {
 	first, limit := min(l.req.GetFirstIndex(), records), l.req.GetLimit()
-	wanted.Remove(sharding.Run{Count: first})
+	leftOut := l.order.RecordsAt(sharding.Run{Count: first})
 	if len(l.req.GetStates()) == 0 && !l.req.GetOnlyRecordErrors() && limit > 0 && limit < records-first {
-		wanted.Remove(sharding.Run{First: first + limit, Count: records - first - limit})
+		leftOut = append(leftOut, l.order.RecordsAt(sharding.Run{First: first + limit, Count: records - first - limit})...)
+	}
+	for _, run := range leftOut {
+		wanted.Remove(run)
 	}
 }
 
@@ -164,7 +184,7 @@ func (l *recordLister) readRows(ctx context.Context, wanted *sharding.Bitmap) er
 		if e.Record >= records || !wanted.Contains(e.Record) {
 			return nil
 		}
-		return l.entries.Add(e)
+		return l.addEntry(e)
 	}
 	// Earlier jobs have given only records that are done.
 	if Intersection(wanted, l.states.Done).Len() > 0 {
@@ -191,17 +211,19 @@ func (l *recordLister) eachBatch(ctx context.Context, wanted *sharding.Bitmap, f
 		batch, size = nil, 0
 		return cmp.Or(f(all), ctx.Err())
 	}
-	for run := range wanted.Runs() {
+	for run := range l.order.SortRuns(wanted) {
+		firstIndex := l.order.IndexOf(run.First)
 		for record := run.First; record < run.End(); record++ {
+			index := firstIndex + record - run.First
 			c := &volleyv1.Child{Index: record}
 			if l.states.Done.Contains(record) {
 				c.State = succeeded
 			} else if l.states.Failed.Contains(record) {
 				c.State = volleyv1.JobState_JOB_STATE_FAILED
 			}
-			for ; more && err == nil && entry.Record <= record; entry, err, more = next() {
+			for ; more && err == nil && entry.Record <= index; entry, err, more = next() {
 				switch { // the last entry counts
-				case entry.Record < record:
+				case entry.Record < index:
 				case c.State == succeeded && !entry.Failed:
 					setRow(c, entry.Text)
 				case c.State == volleyv1.JobState_JOB_STATE_FAILED && entry.Failed:

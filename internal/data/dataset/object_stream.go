@@ -64,7 +64,7 @@ func listSource(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions
 	}
 	isDecided := slices.Contains([]volleyv1.MapFormat{formatFiles, formatSamples, formatParquet}, found.format)
 	isLarge := !s.wantsFirst && s.names <= maxStreamedNames && s.countListed() >= s.enough
-	hasManyObjects := err == nil && isLarge && found.format == formatFiles
+	hasManyObjects := err == nil && isLarge && found.format == formatFiles && !s.mayInterleave()
 	switch {
 	case !s.isPaused():
 	case err != nil && s.names == 1:
@@ -116,6 +116,17 @@ func (s *objectStream) findPattern(pattern string) (p *patternStream, enough int
 
 func (s *objectStream) isPaused() bool {
 	return slices.ContainsFunc(s.listPatterns(), func(p *patternStream) bool { return !p.isComplete })
+}
+
+// mayInterleave reports whether a key of one pattern may lie between two of another. Their ranges would have no order.
+func (s *objectStream) mayInterleave() bool {
+	patterns := s.listPatterns()
+	for i, p := range patterns {
+		if slices.ContainsFunc(patterns[:i], func(other *patternStream) bool { return mayOverlap(p.pattern, other.pattern) }) {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *objectStream) countListed() (count int) {

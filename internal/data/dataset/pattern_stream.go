@@ -84,7 +84,6 @@ func (p *patternStream) joinSpans(wantsFirst bool) (objects []remote.Object) {
 		objects = append(objects, span.Objects...)
 		listedThrough = span.Through
 	}
-	slices.SortFunc(objects, func(a, b remote.Object) int { return strings.Compare(a.Key, b.Key) }) // folders in braces may overlap
 	return objects
 }
 
@@ -102,37 +101,8 @@ func (p *patternStream) nextSpan() (remote.Span, error) {
 	return span, err
 }
 
-// newMatcher returns a function that says whether an object is one of the pattern's. It comes before takeListedSpans.
-func (p *patternStream) newMatcher() func(key string) bool {
-	if p.stream != nil {
-		return p.stream.Matches
-	}
-	keys := map[string]bool{}
-	for _, o := range p.joinSpans(false) {
-		keys[o.Key] = true
-	}
-	return func(key string) bool { return keys[key] }
-}
-
-// newFilter returns a function that says whether an object of the pattern is no record of it, because it is litter, or
-// belongs to one of some other patterns.
-func (p *patternStream) newFilter(dir string, others []*patternStream) func(remote.Object) bool {
-	var ofOthers []func(key string) bool
-	for _, other := range others {
-		if mayOverlap(p.pattern, other.pattern) {
-			matches := other.newMatcher()
-			isLitter := newLitterFilter(dir, other.pattern)
-			ofOthers = append(ofOthers, func(key string) bool { return matches(key) && !isLitter(key) })
-		}
-	}
-	isLitter := newLitterFilter(dir, p.pattern)
-	return func(o remote.Object) bool {
-		return isLitter(o.Key) || slices.ContainsFunc(ofOthers, func(isOfOther func(string) bool) bool { return isOfOther(o.Key) })
-	}
-}
-
-// newLitterFilter returns a function that says whether a key is litter for which a pattern does not ask.
-func newLitterFilter(dir, pattern string) func(key string) bool {
+// newLitterFilter returns a function that says whether an object is litter for which a pattern does not ask.
+func newLitterFilter(dir, pattern string) func(remote.Object) bool {
 	isWanted := asksForLitter(dir, pattern)
-	return func(key string) bool { return !isWanted && litter.IsIn(key) }
+	return func(o remote.Object) bool { return !isWanted && litter.IsIn(o.Key) }
 }

@@ -145,20 +145,25 @@ func TestSeveralFoldersHaveEachObjectOnce(t *testing.T) {
 		}
 	}
 	serveKeys(t, append(keys, "few/1.jpg", "few/Thumbs.db"))
-	for over, want := range map[string]uint64{
-		"{c,a}/*.jpg":                           200,
-		"{a,none,a/b}/*.jpg":                    200,
-		"{a/**,a/b/*,a/0*}":                     200,
-		"few/Thumbs.db\nfew/\nf*/Thumbs.db\nc/": 102,
-		"d{1..2}/*.jpg":                         200,
-		"a/\nc/*.jpg\nfew/":                     301,
-		"a/*.jpg\na/0*\na/*.jpg":                100,
-		"c/001.jpg\nc/*\nd1/001.jpg":            101,
-		"few/1.jpg\na/b/*\n{a,c}/**":            301,
+	for over, want := range map[string]struct {
+		objects    uint64
+		isStreamed bool
+	}{
+		"{c,a}/*.jpg":                           {200, true},
+		"{a/**,a/b/*,a/0*}":                     {200, true},
+		"{a/*,none/*,a/0*}":                     {100, true},
+		"d{1..2}/*.jpg":                         {200, true},
+		"a/\nc/*.jpg\nfew/":                     {301, true},
+		"a/*.jpg\nc/001.jpg\na/*.jpg":           {101, true},
+		"{a,none,a/b}/*.jpg":                    {200, false},
+		"few/Thumbs.db\nfew/\nf*/Thumbs.db\nc/": {102, false},
+		"a/*.jpg\na/0*":                         {100, false},
+		"c/001.jpg\nc/*\nd1/001.jpg":            {101, false},
+		"few/1.jpg\na/b/*\n{a,c}/**":            {301, false},
 	} {
 		planned, total := listByUnit(t, "s3://photos/"+strings.ReplaceAll(over, "\n", "\ns3://photos/"), false, TableNotes{})
-		if total != want || !planned.GetUnits().GetIsOpen() {
-			t.Errorf("%q begins with %d of %d objects, want some of %d", over, planned.GetRecords(), total, want)
+		if total != want.objects || planned.GetUnits().GetIsOpen() != want.isStreamed {
+			t.Errorf("%q begins with %d of %d objects, want %+v", over, planned.GetRecords(), total, want)
 		}
 	}
 }

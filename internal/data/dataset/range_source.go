@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"strings"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -19,10 +18,9 @@ const maxRelistedObjects = 1 << 23
 
 // rangeSource makes ranges of the objects of one pattern.
 type rangeSource struct {
-	stream *patternStream
-	// isLeftOut is from patternStream.newFilter.
-	isLeftOut func(remote.Object) bool
-	cutter    *rangeCutter
+	stream   *patternStream
+	isLitter func(remote.Object) bool
+	cutter   *rangeCutter
 	// cutKeys are hashes of the keys in the ranges so far, up to maxRelistedObjects: see listAgain.
 	cutKeys     []uint64
 	hasRelisted bool
@@ -30,20 +28,18 @@ type rangeSource struct {
 
 // newRangeSources returns one for each pattern of a paused listing. Their cutters have what was listed.
 func newRangeSources(s *objectStream, dir string, divisor uint64) (sources []*rangeSource) {
-	patterns := s.listPatterns()
-	for i, p := range patterns {
-		sources = append(sources, &rangeSource{stream: p, isLeftOut: p.newFilter(dir, patterns[:i]), cutter: newRangeCutter(divisor)})
-	}
-	for _, source := range sources {
-		for _, span := range source.stream.takeListedSpans() {
+	for _, p := range s.listPatterns() {
+		source := &rangeSource{stream: p, isLitter: newLitterFilter(dir, p.pattern), cutter: newRangeCutter(divisor)}
+		for _, span := range p.takeListedSpans() {
 			source.addSpan(span)
 		}
+		sources = append(sources, source)
 	}
 	return sources
 }
 
 func (s *rangeSource) addSpan(span remote.Span) {
-	span.Objects = slices.DeleteFunc(span.Objects, s.isLeftOut)
+	span.Objects = slices.DeleteFunc(span.Objects, s.isLitter)
 	s.cutter.addSpan(span)
 }
 
@@ -71,7 +67,6 @@ func (s *rangeSource) nextRange(ctx context.Context) ([]listedFile, error) {
 	}
 	files := s.cutter.complete[0]
 	s.cutter.complete = slices.Delete(s.cutter.complete, 0, 1)
-	slices.SortFunc(files, func(a, b listedFile) int { return strings.Compare(a.name, b.name) }) // folders in braces may overlap
 	for _, f := range files[:min(len(files), maxRelistedObjects-len(s.cutKeys))] {
 		s.cutKeys = append(s.cutKeys, xxhash.Sum64String(f.name))
 	}

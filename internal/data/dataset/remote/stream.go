@@ -28,7 +28,8 @@ type Stream struct {
 }
 
 // OpenStream begins to list what a pattern matches, with any number of objects, until ctx ends. It returns nil for a
-// name without wildcards, for braces of which an alternative has none, and for a pattern that List would refuse.
+// name without wildcards, for braces of which an alternative has none or whose folders interleave, and for a pattern that
+// List would refuse.
 func OpenStream(ctx context.Context, pattern string) *Stream {
 	bucket, key, err := splitURL(pattern)
 	if err != nil || storeQuery.MatchString(pattern) || len(key) > maxPattern {
@@ -38,20 +39,46 @@ func OpenStream(ctx context.Context, pattern string) *Stream {
 	if err != nil || strings.HasSuffix(key, "/") || slices.ContainsFunc(p.scopes, func(s scope) bool { return s.exact }) {
 		return nil
 	}
+	scopes := listOuterScopes(p.scopes)
+	if mayInterleave(scopes) {
+		return nil
+	}
 	s := &Stream{pattern: p, spans: make(chan Span)}
 	ctx, s.cancel = context.WithCancel(ctx)
 	go func() {
 		defer close(s.spans)
-		s.err = s.listScopes(ctx, bucket, key)
+		s.err = s.listScopes(ctx, bucket, key, scopes)
 	}()
 	return s
 }
 
-// listScopes sends the spans of all scopes as those of one listing. key is the text of the pattern.
-func (s *Stream) listScopes(ctx context.Context, bucket, key string) error {
-	scopes := slices.Clone(s.pattern.scopes)
-	if last := scopes[len(scopes)-1]; last.verbatim { // first, since a match there changes what the pattern means
-		scopes = scopes[:len(scopes)-1]
+// listOuterScopes returns those that no other has all keys of, by their prefixes. It leaves out a verbatim one.
+func listOuterScopes(all []scope) []scope {
+	isCovered := func(inner scope) bool {
+		return slices.ContainsFunc(all, func(outer scope) bool {
+			rest, isInside := strings.CutPrefix(inner.prefix, outer.prefix)
+			reachesAll := !outer.flat || (inner.flat && !strings.Contains(rest, "/"))
+			return outer != inner && !outer.verbatim && isInside && reachesAll
+		})
+	}
+	scopes := slices.DeleteFunc(slices.Clone(all), func(s scope) bool { return s.verbatim || isCovered(s) })
+	slices.SortFunc(scopes, func(a, b scope) int { return strings.Compare(a.prefix, b.prefix) })
+	return scopes
+}
+
+// mayInterleave reports whether a key of one of some sorted scopes may lie between two of another.
+func mayInterleave(scopes []scope) bool {
+	for i, s := range scopes[1:] {
+		if strings.HasPrefix(s.prefix, scopes[i].prefix) {
+			return true
+		}
+	}
+	return false
+}
+
+// listScopes sends the spans of some scopes as those of one listing. key is the text of the pattern.
+func (s *Stream) listScopes(ctx context.Context, bucket, key string, scopes []scope) error {
+	if last := s.pattern.scopes[len(s.pattern.scopes)-1]; last.verbatim { // first, since a match there changes what the pattern means
 		err := listRanges(ctx, lister{clientOf(ctx), bucket, last.prefix, last.flat}, func(span Span) error {
 			_, err := keepMatches(s.pattern, key, span.Objects)
 			return err
@@ -60,21 +87,15 @@ func (s *Stream) listScopes(ctx context.Context, bucket, key string) error {
 			return err
 		}
 	}
-	slices.SortStableFunc(scopes, func(a, b scope) int { return strings.Compare(a.prefix, b.prefix) })
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(maxStreamedScopes)
 	for i, own := range scopes {
-		enclosing := slices.DeleteFunc(slices.Clone(scopes[:i]), func(other scope) bool { return !strings.HasPrefix(own.prefix, other.prefix) })
-		isListedTwice := func(o Object) bool {
-			return slices.ContainsFunc(enclosing, func(other scope) bool { return !other.flat || !strings.Contains(o.Key[len(other.prefix):], "/") })
-		}
 		group.Go(func() error {
 			return listRanges(ctx, lister{clientOf(ctx), bucket, own.prefix, own.flat}, func(span Span) (err error) {
 				span.Objects, err = keepMatches(s.pattern, key, span.Objects)
 				if err != nil {
 					return err
 				}
-				span.Objects = slices.DeleteFunc(span.Objects, isListedTwice)
 				select {
 				case s.spans <- placeInScope(span, i, len(scopes)):
 					return nil
@@ -103,12 +124,6 @@ func placeInScope(span Span, scope, scopes int) Span {
 		span.Through = mark(scope+1, "")
 	}
 	return span
-}
-
-// Matches reports whether the listing has the object with a key, if that exists.
-func (s *Stream) Matches(key string) bool {
-	expanded, _ := s.pattern.match(key)
-	return expanded
 }
 
 // errLiteralKey is for a key that the pattern names if its wildcards or braces are text.
