@@ -51,8 +51,11 @@ type scriptLink struct {
 	// mapsFunction says that the job is the map of a function. recordFiles is its jobfile.Options.RecordFiles.
 	mapsFunction bool
 	recordFiles  []string
-	// keptColumns is jobfile.Options.KeptColumns.
+	// keptColumns and usedColumns are those of jobfile.Options.
 	keptColumns *dataset.KeptColumns
+	usedColumns []string
+	// knowsUnits is that of launch.Script.
+	knowsUnits bool
 }
 
 // forLaunch returns nil if l is nil.
@@ -60,7 +63,7 @@ func (l *scriptLink) forLaunch() *launch.Script {
 	if l == nil {
 		return nil
 	}
-	return &launch.Script{MapsFunction: l.mapsFunction}
+	return &launch.Script{MapsFunction: l.mapsFunction, KnowsUnits: l.knowsUnits}
 }
 
 // completeSource adds what the script has said about its job. l may be nil.
@@ -70,6 +73,7 @@ func (l *scriptLink) completeSource(from *launch.Source) {
 	}
 	from.RecordFiles = l.recordFiles
 	from.KeptColumns = l.keptColumns
+	from.UsedColumns = l.usedColumns
 	from.DefaultEdition = l.Edition.String()
 	from.Caller = l.caller
 	from.CallerFindings = script.DecodeFindings(l.Findings)

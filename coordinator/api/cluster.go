@@ -41,6 +41,7 @@ func (s *clusterService) GetServerInfo(ctx context.Context, _ *volleyv1.GetServe
 	err := s.engine.View(ctx, func(st *state.State) {
 		out.ClusterId, out.Jobs, out.Nodes = st.ClusterID(), uint64(st.Jobs()), uint64(st.ReadyWorkers())
 		out.JobFormat = min(state.MaxFormat(), s.newestFormatOfWorkers(st))
+		out.HasOlderWorkers = s.hasWorkerBefore(st, out.GetJobFormat())
 	})
 	out.KnowsRecords = out.GetJobFormat() >= state.FormatRecords
 	out.KnowsFormat8 = out.GetJobFormat() >= state.FormatWrittenValues
@@ -65,6 +66,19 @@ func (s *clusterService) newestFormatOfWorkers(st *state.State) uint32 {
 		}
 	}
 	return cmp.Or(newest, fields.NewestFormat)
+}
+
+// hasWorkerBefore reports whether a connected one does not know a format of job.
+func (s *clusterService) hasWorkerBefore(st *state.State, format uint32) bool {
+	for _, w := range st.Workers() {
+		if workerneed.FormatOf(w.Hello) >= format {
+			continue
+		}
+		if connected, _ := s.workers.LastHeard(w.Num); connected {
+			return true
+		}
+	}
+	return false
 }
 
 // ListNodes implements ClusterService.

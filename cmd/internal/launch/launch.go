@@ -52,6 +52,9 @@ type Request struct {
 type Script struct {
 	// MapsFunction says that the job is the map of a function.
 	MapsFunction bool
+	// KnowsUnits says that the job is of a map_batches that expects large sources to be planned by unit, and damaged
+	// files to be left out. That of an older Python package would take either for a whole result.
+	KnowsUnits bool
 }
 
 // Launch is the way of one command's jobs to their start. See the package comment for its steps.
@@ -129,7 +132,7 @@ func (l *Launch) Load(ctx context.Context) (err error) {
 		own := cmp.Or(l.request.Worker, l.request.Detached, &folder.WorkerOptions{}).FindMachineSize()
 		return findMachineSize(ctx, l.launcher.Opener, from.StateDir, own, wanted)
 	}
-	if l.request.Script != nil && from.KeptColumns != nil { // map_batches
+	if l.request.Script != nil && l.request.Script.KnowsUnits {
 		from.SkipsDamagedFiles = true
 		if l.follows() && !l.isDryRun() {
 			from.KnowsUnits = sync.OnceValue(func() bool { return knowsUnits(ctx, l.launcher.Opener, from.StateDir) })

@@ -3669,7 +3669,9 @@ type ListResultsRequest struct {
 	Limit uint64 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Of a map with Map.data: a row for each record instead of each task. Its
 	// index is the record's number, its params are the record's fields, and its
-	// output is the row that was reported for it.
+	// output is the row that was reported for it. With DataSet.units the index is
+	// the record's place in the source, among those that are known so far, except
+	// that `follow` has the numbers of a job that has not ended.
 	// The status reason of a failed record is its error.
 	Records bool `protobuf:"varint,5,opt,name=records,proto3" json:"records,omitempty"`
 	// With `records`: only those that failed by themselves or were skipped, not
@@ -5946,9 +5948,11 @@ type GetServerInfoResponse struct {
 	// The newest format of job that the coordinator and, if any is connected, a
 	// worker know: see Hello.job_format. 0: a coordinator from before format 10, of
 	// which the flags above tell.
-	JobFormat     uint32 `protobuf:"varint,1000,opt,name=job_format,json=jobFormat,proto3" json:"job_format,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	JobFormat uint32 `protobuf:"varint,1000,opt,name=job_format,json=jobFormat,proto3" json:"job_format,omitempty"`
+	// A connected worker knows only an older format than `job_format`.
+	HasOlderWorkers bool `protobuf:"varint,1100,opt,name=has_older_workers,json=hasOlderWorkers,proto3" json:"has_older_workers,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *GetServerInfoResponse) Reset() {
@@ -6084,6 +6088,13 @@ func (x *GetServerInfoResponse) GetJobFormat() uint32 {
 		return x.JobFormat
 	}
 	return 0
+}
+
+func (x *GetServerInfoResponse) GetHasOlderWorkers() bool {
+	if x != nil {
+		return x.HasOlderWorkers
+	}
+	return false
 }
 
 // ProcessUsage is what the coordinator's process has used since it started. In
@@ -7674,7 +7685,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04load\x18\x0e \x01(\rR\x04load\x12\x1f\n" +
 	"\vmemory_free\x18\x0f \x01(\x04R\n" +
 	"memoryFree\"\x16\n" +
-	"\x14GetServerInfoRequest\"\x91\x04\n" +
+	"\x14GetServerInfoRequest\"\xbe\x04\n" +
 	"\x15GetServerInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -7693,7 +7704,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\rknows_format8\x18( \x01(\bR\fknowsFormat8\x12$\n" +
 	"\rknows_format9\x18\x88\x04 \x01(\bR\fknowsFormat9\x12\x1e\n" +
 	"\n" +
-	"job_format\x18\xe8\a \x01(\rR\tjobFormat\"\xcc\x01\n" +
+	"job_format\x18\xe8\a \x01(\rR\tjobFormat\x12+\n" +
+	"\x11has_older_workers\x18\xcc\b \x01(\bR\x0fhasOlderWorkers\"\xcc\x01\n" +
 	"\fProcessUsage\x12\x10\n" +
 	"\x03pid\x18\x01 \x01(\x03R\x03pid\x12\x1e\n" +
 	"\vcpu_user_us\x18\x02 \x01(\x03R\tcpuUserUs\x12\"\n" +
