@@ -63,6 +63,7 @@ class Project:
         self.mailbox = mailbox
         self.shards = {}
         self.ending = "tar"
+        self.rules = {"late-column": "warn"}  # as under the edition, since the function looks at all columns
         Path("label.py").write_text(SCRIPT)
 
     def put_shard(self, name, photos, **columns):
@@ -85,7 +86,7 @@ class Project:
     def start(self, source="s3://photos/", factor=1, **options):
         (self.mailbox / "calls").write_text("")
         self.bucket.bytes_read.clear()
-        command = [sys.executable, "label.py", str(factor), source, json.dumps(options)]
+        command = [sys.executable, "label.py", str(factor), source, json.dumps({"warnings": self.rules} | options)]
         return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
 
     def run(self, *args, status=0, **options):
@@ -125,7 +126,7 @@ def test_each_shard_is_read_once(project):
     assert len(project.run()) == 62
     assert project.output.split() == ["62"]
     project.check_table()
-    assert "late-member" in subprocess.check_output([os.environ["VOLLEY_BINARY"], "show", "1", "--output=json"], text=True)
+    assert "late-column" in subprocess.check_output([os.environ["VOLLEY_BINARY"], "show", "1", "--output=json"], text=True)
     assert "txt" in pd.read_parquet("output").set_index("__key__")["members"]["more"]
     read_twice = [key for key, (content, _) in project.bucket.objects.items() if project.bucket.bytes_read[key] > len(content)]
     assert read_twice == ["101.tar"], "only the shard that tells the columns"
@@ -209,6 +210,42 @@ def test_function_reads_a_member_that_the_first_shard_lacks(project):
     Path("label.py").write_text(SCRIPT.replace('" ".join(batch)', 'str(len(batch["raw"]))'))
     project.run()
     project.check_table()
+
+
+def test_without_the_edition_every_batch_has_every_member(project):
+    project.add_shards(6)
+    project.rules = {}
+    project.run()
+    assert set(pd.read_parquet("output")["members"]) == {"__key__ __url__ jpg raw"}
+    assert "reading 6 shards (65" in project.errors and "volley.edition(2027)" in project.errors
+
+
+def test_function_that_names_its_members_needs_no_edition(project):
+    project.add_shards(6)
+    project.put_shard("102.tar", {"wrong": b"bad"})
+    project.rules = {}
+    script = SCRIPT.replace('"jpg" if "jpg" in batch else "bytes"', '"jpg"').replace('"__key__" if "jpg" in batch else "file"', '"__key__"')
+    Path("label.py").write_text(script.replace('" ".join(batch)', '""'))
+    assert project.run(errors="skip", batch=1).count("wrong") == 1
+    assert project.bucket.bytes_read["~.tar"] == len(BALLAST)
+    project.check_table()
+
+
+def list_results(*flags):
+    listed = subprocess.check_output([os.environ["VOLLEY_BINARY"], "results", "batches-output", "--output=jsonl", *flags])
+    return [json.loads(line) for line in listed.splitlines()]
+
+
+def test_results_are_in_the_order_of_the_source(project):
+    project.add_shards(8)
+    for _ in range(2):  # the second run knows the old shards, and finds the new ones later
+        project.run(errors="skip")
+        keys = [key for name in sorted(project.shards) for key in project.shards[name]]
+        assert [(row["index"], row["__key__"]) for row in list_results()] == list(enumerate(keys))
+        assert [row["__key__"] for row in list_results("--limit=7")] == keys[:7]
+        for name in "0", "101-more", "104-more", "z":
+            project.put_shard(f"{name}.tar", {f"{name}-good": b"x", f"{name}-bad": b"bad"})
+    assert [keys[row["index"]] for row in list_results("--failed")] == [key for key in keys if key.endswith("bad")]
 
 
 def test_days_are_added_and_store_their_files(project):
@@ -298,6 +335,15 @@ def test_damaged_shards_fail_alone(project):
     project.check_table()
 
 
+def test_damage_has_one_status_wherever_it_is_found(project):
+    project.add_shards(6)
+    for name in "105.tar", "101.tar":  # by a task, and by the script
+        project.bucket.put(name, project.bucket.objects[name][0][:1700])
+        with pytest.raises(volley.VolleyError, match=name) as refusal:
+            volley.map_batches(lambda batch: {"size": list(map(len, batch["jpg"]))}, "s3://photos/", to=f"{name}-sizes", concurrency=1)
+        assert refusal.value.status == 1
+
+
 def test_all_damaged_shards_are_named(project):
     project.add_shards(6)
     names = [f"{n}-cut.tar" for n in range(200, 240)]
@@ -314,6 +360,7 @@ def test_history_of_shards(project, seed, ending):
     """Without `__url__` a record may move to any shard."""
     project.ending = ending
     chance = random.Random(seed)
+    project.rules = {} if seed % 3 == 0 else {"late-column": "warn", "damaged-file": "warn"}
     options = {"errors": "skip", "batch": 2} | ({"columns": ["__key__", "jpg"]} if seed % 2 or ending == "parquet" else {})
     project.add_shards(8)
     done = set()
@@ -530,6 +577,7 @@ def test_loose_objects_to_the_end(project):
     project.bucket.put(names[-1], b"bad")
     assert set(project.run("s3://photos/**/*.jpg", errors="skip")) == {f"s3://photos/{name}" for name in names}
     assert names[-1] in project.errors and project.output.split() == [str(MANY)]
+    assert [(row["index"], row["file"]) for row in list_results()] == [(index, f"s3://photos/{name}") for index, name in enumerate(names)]
     project.lose_state()
     project.bucket.put(names[-1], b"mended")
     assert project.run("s3://photos/**/*.jpg") == [f"s3://photos/{names[-1]}"]
@@ -613,7 +661,8 @@ def test_damaged_files_of_a_small_source():
     assert len(pd.read_parquet("output")) == 3
     with pytest.raises(volley.VolleyError, match=r"(?s)1\.parquet.*2\.parquet") as refusal:
         volley.map_batches(count_bytes, "data/*.parquet", to="output", errors="skip", concurrency=1)
-    assert refusal.value.status == 2
-    assert sorted(pd.read_parquet("output")["id"]) == [0, 1, 2, 3]
+    assert refusal.value.status == 1 and "volley.edition(2027)" in str(refusal.value)
+    assert len(pd.read_parquet("output")) == 3
     job = volley.map_batches(count_bytes, "data/*.parquet", to="output", errors="skip", edition=2027, concurrency=1)
     assert "damaged-file" in [warning.kind for warning in job.warnings]
+    assert sorted(pd.read_parquet("output")["id"]) == [0, 1, 2, 3]

@@ -143,7 +143,7 @@ func openGainedUnit(ctx context.Context, s *Slot, t *Task) (_ *taskUnits, err er
 func findLateMembers(m *volleyv1.Map, u *volleyv1.Unit) (found []*volleyv1.Finding) {
 	for _, name := range u.GetColumns() {
 		if len(m.GetColumns()) == 0 && !slices.Contains(m.GetData().GetColumns(), name) {
-			found = append(found, finding.LateMember.New(name, fmt.Sprintf("only some batches have the column %q, which the first shards lack", name)))
+			found = append(found, finding.LateColumn.New(name, fmt.Sprintf("only some batches have the column %q, which the first shards lack", name)))
 		}
 	}
 	return found

@@ -22,9 +22,17 @@ import (
 const maxExplainedFiles = 10
 
 // DamageError has the files of a source whose content is wrong, in the order of their names.
-type DamageError struct{ Files []*table.Error }
+type DamageError struct {
+	Files []*table.Error
+	// Hint is BuildOptions.DamageHint.
+	Hint string
+}
 
 func (e *DamageError) Error() string {
+	return strings.TrimSuffix(e.describeFiles()+"; "+e.Hint, "; ")
+}
+
+func (e *DamageError) describeFiles() string {
 	if len(e.Files) == 1 {
 		return e.Files[0].Error()
 	}

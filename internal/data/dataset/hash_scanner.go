@@ -72,7 +72,7 @@ func (s *hashScanner) scanFiles() error {
 		}
 	}
 	if len(damaged.Files) > 0 && (!s.o.SkipsDamaged || s.data.GetRecords() == 0) {
-		return &damaged
+		return &DamageError{Files: damaged.Files, Hint: s.o.DamageHint}
 	}
 	s.hasSkippedFiles = len(damaged.Files) > 0
 	s.warnings = finding.Append(s.warnings, damaged.toWarning())

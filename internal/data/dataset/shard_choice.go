@@ -27,7 +27,8 @@ type shardChoice struct {
 	known map[shardVersion]*volleyv1.Unit
 	// changed are the names of shards that the table has in another version.
 	changed map[string]bool
-	// mayBeAnywhere says that the table has rows whose records could now be in any shard.
+	// mayBeAnywhere says that the table has rows whose records could now be in any shard, or that must stay if any
+	// shard is damaged.
 	mayBeAnywhere bool
 	// lastReadable has by name the newest version of a changed shard that can stand in for it.
 	lastReadable map[string]*volleyv1.Unit
@@ -37,8 +38,9 @@ type shardChoice struct {
 	triedKeys []*volleyv1.IdentityPiece
 }
 
-func newShardChoice(source unitSource, adds bool, shards []*volleyv1.Unit, notes TableNotes) *shardChoice {
+func newShardChoice(source unitSource, adds bool, shards []*volleyv1.Unit, o UnitOptions) *shardChoice {
 	m := source.m
+	notes := o.Table
 	c := &shardChoice{known: map[shardVersion]*volleyv1.Unit{}, changed: map[string]bool{}, lastReadable: map[string]*volleyv1.Unit{}}
 	isListed := map[shardVersion]bool{}
 	for _, u := range shards {
@@ -61,7 +63,8 @@ func newShardChoice(source unitSource, adds bool, shards []*volleyv1.Unit, notes
 	// Once a run has replaced the table, the records of the shards that it lacked have been searched for.
 	wereSearched := false
 	for _, run := range notes.Runs {
-		mayHaveMoved := !wereSearched && mayRecordsMove(m, adds)
+		needsWholeSource := mayRecordsMove(m, adds) || (!adds && !o.AcceptsLateDamage)
+		mayHaveMoved := !wereSearched && needsWholeSource
 		hasReplacedTable := !run.Adds && len(run.Units) > 0
 		wereSearched = wereSearched || (hasReplacedTable && !adds)
 		hasOtherColumns := len(run.Units) > 0 && !hasSameNames(m.GetColumns(), run.Map.GetColumns())

@@ -85,7 +85,7 @@ func newShardPlanner(b *builder, options table.Options, store *unitStore) (*shar
 
 // plan reads the shards that the job needs before it starts, and leaves the others unread.
 func (p *shardPlanner) plan(ctx context.Context, adds bool, o UnitOptions) (*unitPlan, error) {
-	choice := newShardChoice(p.source, adds, p.shards, o.Table)
+	choice := newShardChoice(p.source, adds, p.shards, o)
 	for _, shard := range slices.Backward(p.shards) { // the oldest are the first to be archived
 		if choice.known[versionOf(shard)] != nil {
 			remote.NoteReadable(ctx, shard.GetName())
@@ -107,7 +107,7 @@ func (p *shardPlanner) plan(ctx context.Context, adds bool, o UnitOptions) (*uni
 			return nil, err
 		}
 	}
-	list, b, err := p.listUnitsWithSchema(ctx, choice)
+	list, b, err := p.listUnitsWithSchema(ctx, choice, o)
 	if err != nil {
 		return nil, err
 	}
@@ -132,20 +132,24 @@ func (p *shardPlanner) plan(ctx context.Context, adds bool, o UnitOptions) (*uni
 
 // listUnitsWithSchema returns a copy of the units, and a builder with their schema. The last version of a damaged shard cannot stand
 // in for it under another schema, since its records would have to run again.
-func (p *shardPlanner) listUnitsWithSchema(ctx context.Context, choice *shardChoice) (*volleyv1.UnitList, *builder, error) {
+func (p *shardPlanner) listUnitsWithSchema(ctx context.Context, choice *shardChoice, o UnitOptions) (*volleyv1.UnitList, *builder, error) {
 	list := proto.CloneOf(p.listUnits(choice))
 	if err := p.checkDamage(list); err != nil {
 		return nil, nil, err
 	}
 	b := p.source.newBuilder(ctx, p.store.blobs)
 	b.o.Kept = p.o.Kept
-	if err := describeShards(b, list, p.footers); err != nil {
+	media := listAllMedia(list.GetUnits())
+	if o.AcceptsLateColumns {
+		media = listDecidedMedia(list.GetUnits())
+	}
+	if err := describeShards(b, list, p.footers, media); err != nil {
 		return nil, nil, err
 	}
 	standIns := len(choice.lastReadable)
 	maps.DeleteFunc(choice.lastReadable, func(_ string, u *volleyv1.Unit) bool { return u.GetSchemaIdentity() != b.schema.Identity })
 	if len(choice.lastReadable) < standIns && len(p.damaged) > 0 {
-		return p.listUnitsWithSchema(ctx, choice)
+		return p.listUnitsWithSchema(ctx, choice, o)
 	}
 	return list, b, nil
 }
@@ -230,7 +234,7 @@ func (p *shardPlanner) readFooter(ctx context.Context, shard *volleyv1.Unit) err
 	p.rows[versionOf(shard)] = footer.Rows
 	shard.ColumnTypes = hashColumnTypes(footer.Columns)
 	if other := p.footers[shard.GetColumnTypes()]; other == nil || shard.GetName() < other.shard.GetName() {
-		p.footers[shard.GetColumnTypes()] = &exampleFooter{shard: shard, columns: footer.Columns, dialect: footer.Dialect}
+		p.footers[shard.GetColumnTypes()] = &exampleFooter{shard: shard, columns: footer.Columns, binaryColumns: footer.ListBinaryColumns(), dialect: footer.Dialect}
 	}
 	return nil
 }
@@ -245,7 +249,14 @@ func (p *shardPlanner) readNeededShards(ctx context.Context, choice *shardChoice
 		if err := p.visitShards(ctx, toRead, maxParallelScans, "read %s of %s shards", o, p.readShard); err != nil {
 			return err
 		}
-		toRead = p.chooseSamples(p.listUnits(choice), choice.triedRecords, count)
+		list := p.listUnits(choice)
+		toRead = p.chooseSamples(list, choice.triedRecords, count)
+		if len(toRead) == 0 && !o.AcceptsLateColumns {
+			toRead = p.chooseForExactColumns(list, count)
+			if len(toRead) > count {
+				o.OnFullRead(len(toRead), sumSizes(toRead))
+			}
+		}
 		if len(toRead) == 0 {
 			return nil
 		}
@@ -255,12 +266,18 @@ func (p *shardPlanner) readNeededShards(ctx context.Context, choice *shardChoice
 	}
 }
 
+func sumSizes(shards []*volleyv1.Unit) (bytes int64) {
+	for _, u := range shards {
+		bytes += u.GetSize()
+	}
+	return bytes
+}
+
 // keepFitForTasks returns those of some shards that are good work for one task each.
 func (p *shardPlanner) keepFitForTasks(shards []*volleyv1.Unit, slots uint64) map[*volleyv1.Unit]bool {
-	var rows, bytes int64
+	var rows int64
 	for _, u := range shards {
 		rows += p.rows[versionOf(u)]
-		bytes += u.GetSize()
 	}
 	mostRows := max(longShardRows, rows/int64(longShardsPerSlot*slots))
 	fit := map[*volleyv1.Unit]bool{}
@@ -269,80 +286,11 @@ func (p *shardPlanner) keepFitForTasks(shards []*volleyv1.Unit, slots uint64) ma
 			fit[u] = true
 		}
 	}
-	areTiny := rows > 0 && bytes/int64(len(shards)) < limitOr(p.o.CopyBytes, maxCopyBytes)/tinyShardDivisor
+	areTiny := rows > 0 && sumSizes(shards)/int64(len(shards)) < limitOr(p.o.CopyBytes, maxCopyBytes)/tinyShardDivisor
 	if areTiny || uint64(len(fit)) < shardsPerSlot*slots {
 		return nil
 	}
 	return fit
-}
-
-// chooseSamples returns about so many unread shards, or none if the others tell enough.
-func (p *shardPlanner) chooseSamples(list *volleyv1.UnitList, triedRecords uint64, count int) []*volleyv1.Unit {
-	unread := list.GetUnread()
-	namesIDs := len(p.source.m.GetKeyColumns()) > 0 || (p.o.Kept != nil && p.o.Kept.Names != nil)
-	switch {
-	case len(unread) == 0:
-		return nil
-	case countLeadingRecords(list) < triedRecords:
-		return unread[:min(count, len(unread))]
-	case namesIDs && len(list.GetUnits()) == 1: // ids often start anew in each shard
-		return unread[:1]
-	case p.source.m.GetFormat() == formatParquet: // only values show which columns have media
-		return chooseOneOfUnreadTypes(list)
-	case p.hasNamedColumns(list.GetUnits()):
-		return nil
-	}
-	return spreadOver(unread, count)
-}
-
-// countLeadingRecords counts the records before the first unread shard.
-func countLeadingRecords(list *volleyv1.UnitList) (records uint64) {
-	for _, u := range list.GetUnits() {
-		if u.GetName() < list.GetUnread()[0].GetName() {
-			records += u.GetRecords()
-		}
-	}
-	return records
-}
-
-// chooseOneOfUnreadTypes returns a shard for each Unit.column_types that only unread ones have. It is the first
-// with at least half the median size, since the small ones may lack their images.
-func chooseOneOfUnreadTypes(list *volleyv1.UnitList) (chosen []*volleyv1.Unit) {
-	byTypes := map[uint64][]*volleyv1.Unit{}
-	for _, u := range list.GetUnread() {
-		byTypes[u.GetColumnTypes()] = append(byTypes[u.GetColumnTypes()], u)
-	}
-	for _, u := range list.GetUnits() {
-		delete(byTypes, u.GetColumnTypes())
-	}
-	for _, shards := range byTypes {
-		bySize := slices.SortedFunc(slices.Values(shards), func(a, b *volleyv1.Unit) int { return cmp.Compare(a.GetSize(), b.GetSize()) })
-		median := bySize[len(bySize)/2].GetSize()
-		chosen = append(chosen, shards[slices.IndexFunc(shards, func(u *volleyv1.Unit) bool { return 2*u.GetSize() >= median })])
-	}
-	return chosen
-}
-
-// spreadOver returns up to so many shards at even distances, beginning with the first.
-func spreadOver(shards []*volleyv1.Unit, count int) (some []*volleyv1.Unit) {
-	count = min(count, len(shards))
-	for i := range count {
-		some = append(some, shards[i*(len(shards)-1)/max(count-1, 1)])
-	}
-	return some
-}
-
-// hasNamedColumns reports whether some tar files have samples, and all the columns that the job names.
-func (p *shardPlanner) hasNamedColumns(units []*volleyv1.Unit) bool {
-	named := p.source.m.GetColumns()
-	if p.o.Kept != nil {
-		named = slices.Concat(named, p.o.Kept.Names)
-	}
-	var columns []string
-	for _, u := range units {
-		columns = uniteColumns(columns, u.GetColumns())
-	}
-	return len(columns) > 0 && checkSelected(named, append(columns, p.source.partitions.listKeys()...)) == nil
 }
 
 func (p *shardPlanner) readShard(ctx context.Context, shard *volleyv1.Unit) error {
@@ -407,7 +355,7 @@ func (p *shardPlanner) checkDamage(list *volleyv1.UnitList) error {
 	hasRecords := slices.ContainsFunc(list.GetUnits(), func(u *volleyv1.Unit) bool { return u.GetRecords() > 0 })
 	switch {
 	case len(p.damaged) > 0 && (!p.o.SkipsDamaged || !hasRecords):
-		return fmt.Errorf("map.over: %w", p.listDamage())
+		return fmt.Errorf("map.over: %w", &DamageError{Files: p.listDamage().Files, Hint: p.o.DamageHint})
 	case hasRecords:
 		return nil
 	case p.source.m.GetFormat() == formatSamples:

@@ -36,6 +36,11 @@ type unitRun struct {
 // runByUnit continues the table of an earlier run, which may be nil.
 func runByUnit(t *testing.T, dir string, m *volleyv1.Map, o BuildOptions, earlier *unitRun) (*unitRun, error) {
 	t.Helper()
+	return runWithUnitOptions(t, dir, m, o, UnitOptions{AcceptsLateColumns: true, AcceptsLateDamage: true}, earlier)
+}
+
+func runWithUnitOptions(t *testing.T, dir string, m *volleyv1.Map, o BuildOptions, units UnitOptions, earlier *unitRun) (*unitRun, error) {
+	t.Helper()
 	m = proto.CloneOf(m)
 	o.Keys = true
 	o.HashBytes = -1
@@ -56,7 +61,11 @@ func runByUnit(t *testing.T, dir string, m *volleyv1.Map, o BuildOptions, earlie
 			r.pieces[digest] = content
 		}
 	}
-	r.units, r.warnings, err = built.PlanUnits(t.Context(), r.spec, UnitOptions{Table: notes, Slots: 1, OnProgress: func(string, ...uint64) {}})
+	units.Table = notes
+	units.Slots = 1
+	units.OnProgress = func(string, ...uint64) {}
+	units.OnFullRead = func(int, int64) {}
+	r.units, r.warnings, err = built.PlanUnits(t.Context(), r.spec, units)
 	if err != nil {
 		return nil, err
 	}
@@ -350,5 +359,70 @@ func TestNewShardMayRepeatAKeyOfAKnownOne(t *testing.T) {
 	must(t, err)
 	if len(first.warnings) > 0 || len(second.warnings) != 1 || !strings.Contains(second.warnings[0].GetText(), "records 5 and 6") {
 		t.Errorf("got %v, and then %v", first.warnings, second.warnings)
+	}
+}
+
+func TestShardsThatCouldChangeTheColumnsAreReadFirst(t *testing.T) {
+	t.Parallel()
+	content := files{}
+	for n := range int32(8) {
+		content[fmt.Sprintf("samples/%d.tar", n)] = tarOf(t, tar.FormatPAX, fmt.Sprintf("%d.jpg=photo", n))
+		content[fmt.Sprintf("photos/%d.parquet", n)] = photoShard(t, 10*n)
+		content[fmt.Sprintf("late/%d.parquet", n)] = parquetOf(t, []photoRow{{ID: n, Photo: make([]byte, 1000)}})
+	}
+	content["samples/7.tar"] = tarOf(t, tar.FormatPAX, "7.jpg=photo", "7.txt=a caption")
+	content["late/7.parquet"] = photoShard(t, 70)
+	dir := write(t, t.TempDir(), content)
+	for name, c := range map[string]struct {
+		m           *volleyv1.Map
+		used        []string
+		readByTasks int
+	}{
+		"any member may be used":       {&volleyv1.Map{Over: "samples"}, nil, 0},
+		"the first has the used one":   {&volleyv1.Map{Over: "samples"}, []string{"jpg"}, 7},
+		"none is used":                 {&volleyv1.Map{Over: "samples"}, []string{}, 7},
+		"the last has the used one":    {&volleyv1.Map{Over: "samples"}, []string{"txt"}, 6},
+		"none has the used one":        {&volleyv1.Map{Over: "samples"}, []string{"png"}, 0},
+		"the members are named":        {&volleyv1.Map{Over: "samples", Columns: []string{"jpg"}}, nil, 7},
+		"the bytes are photos":         {&volleyv1.Map{Over: "photos"}, nil, 7},
+		"the first bytes are no photo": {&volleyv1.Map{Over: "late"}, nil, 0},
+		"the bytes are not read":       {&volleyv1.Map{Over: "late", Columns: []string{"ID"}}, nil, 7},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c.m.Typed = true
+			c.m.Serve = true
+			r, err := runWithUnitOptions(t, dir, c.m, BuildOptions{UsedColumns: c.used}, UnitOptions{}, nil)
+			must(t, err)
+			r.checkAgainstExactPlan(t, c.m)
+			if r.readByTasks != c.readByTasks {
+				t.Errorf("tasks have read %d shards, want %d", r.readByTasks, c.readByTasks)
+			}
+			if columns := r.spec.GetSpace().GetMap().GetData().GetColumns(); slices.Contains(c.used, "txt") && !slices.Contains(columns, "txt") {
+				t.Errorf("the first batches have only %v", columns)
+			}
+		})
+	}
+}
+
+func TestNoRowIsDroppedBeforeDamageIsFound(t *testing.T) {
+	t.Parallel()
+	content := files{}
+	for n := range 8 {
+		content[fmt.Sprintf("%d.tar", n)] = tarOf(t, tar.FormatPAX, "1.jpg="+strings.Repeat("photo", 500))
+	}
+	m := &volleyv1.Map{Over: "*.tar", Typed: true, Serve: true}
+	dir := write(t, t.TempDir(), files{"a.tar": content["0.tar"], "b.tar": content["0.tar"]})
+	first, err := runByUnit(t, dir, m, BuildOptions{}, nil)
+	must(t, err)
+	content["5.tar"] = content["5.tar"][:1700]
+	write(t, dir, content)
+	o := BuildOptions{UsedColumns: []string{"jpg"}}
+	if r, err := runWithUnitOptions(t, dir, m, o, UnitOptions{}, first); err != nil || r.readByTasks != 8 {
+		t.Errorf("a job that drops no rows does not leave the new shards to its tasks: %v", err)
+	}
+	must(t, os.Remove(filepath.Join(dir, "a.tar")))
+	if _, err := runWithUnitOptions(t, dir, m, o, UnitOptions{}, first); err == nil || !strings.Contains(err.Error(), "5.tar") {
+		t.Errorf("got %v, want a refusal", err)
 	}
 }

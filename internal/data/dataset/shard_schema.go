@@ -14,7 +14,9 @@ import (
 type exampleFooter struct {
 	shard   *volleyv1.Unit
 	columns []table.HashedColumn
-	dialect table.Dialect
+	// binaryColumns may have media.
+	binaryColumns []string
+	dialect       table.Dialect
 }
 
 // hashColumnTypes returns Unit.column_types.
@@ -59,7 +61,7 @@ func describeUnreadShards(b *builder, format table.Format) (err error) {
 
 // describeShards gives b the columns and the schema that an exact plan has for some shards, and an index of examples.
 // Some unit must have records.
-func describeShards(b *builder, list *volleyv1.UnitList, footers map[uint64]*exampleFooter) (err error) {
+func describeShards(b *builder, list *volleyv1.UnitList, footers map[uint64]*exampleFooter, media []string) (err error) {
 	s := &tableScanner{builder: b, dialects: map[string]int{}, format: table.WebDataset}
 	s.schema.Records = recordsAreSamples
 	if b.m.GetFormat() == formatParquet {
@@ -68,7 +70,6 @@ func describeShards(b *builder, list *volleyv1.UnitList, footers map[uint64]*exa
 	}
 	shards := slices.DeleteFunc(slices.Clone(list.GetUnits()), func(u *volleyv1.Unit) bool { return u.GetRecords() == 0 })
 	first := fileOfShard(b.at, shards[0])
-	media := listMedia(shards)
 	shards = append(shards, list.GetUnread()...)
 	slices.SortFunc(shards, func(a, b *volleyv1.Unit) int { return strings.Compare(a.GetName(), b.GetName()) })
 	dialect := table.Dialect{Format: s.format}
@@ -98,9 +99,17 @@ func describeShards(b *builder, list *volleyv1.UnitList, footers map[uint64]*exa
 	return err
 }
 
-// listMedia returns the columns that have some. What an earlier run has decided for a set of types stays, since it has
-// not seen all values either, and another answer would change all identities.
-func listMedia(units []*volleyv1.Unit) (media []string) {
+// listAllMedia returns the columns that have some.
+func listAllMedia(units []*volleyv1.Unit) (media []string) {
+	for _, u := range units {
+		media = uniteColumns(media, u.GetMedia())
+	}
+	return media
+}
+
+// listDecidedMedia is listAllMedia for a job that goes by samples. What an earlier run has decided for a set of types
+// stays, since it has not seen all values either, and another answer would change all identities.
+func listDecidedMedia(units []*volleyv1.Unit) (media []string) {
 	isDecided := map[uint64]bool{}
 	for _, u := range units {
 		isDecided[u.GetColumnTypes()] = isDecided[u.GetColumnTypes()] || u.GetSchemaIdentity() != 0

@@ -39,7 +39,7 @@ func addDataError(r *report, root *node, err error) {
 		r.errorf(root.find("map.files").node, "map.files", "", "map.files: %v: name the folder, as in %s", e, filesOptionOf(root).spellFolder(e.Column, "."))
 		return
 	}
-	if e, ok := errors.AsType[*dataset.DamageError](err); ok && len(e.Files) > 1 {
+	if e, ok := errors.AsType[*dataset.DamageError](err); ok && (len(e.Files) > 1 || e.Hint != "") {
 		r.errorf(at, path, "", "%s: %v", path, e)
 		return
 	}
@@ -65,7 +65,13 @@ func chooseLargeSourceOptions(options *dataset.BuildOptions, spec *volleyv1.JobS
 	if !spec.GetResults().GetWrittenByTasks() || !isReadOnce {
 		return
 	}
-	options.SkipsDamaged = o.SkipsDamagedFiles && spec.GetSpace().GetMap().GetOnError() == volleyv1.OnError_ON_ERROR_SKIP
+	if o.SkipsDamagedFiles && spec.GetSpace().GetMap().GetOnError() == volleyv1.OnError_ON_ERROR_SKIP {
+		options.SkipsDamaged = finding.IsAccepted(spec.GetWarningRules(), finding.DamagedFile)
+		if !finding.HasRule(spec.GetWarningRules(), finding.DamagedFile) {
+			options.DamageHint = `with volley.edition(` + Edition + `), errors="skip" leaves such files out`
+		}
+	}
+	options.UsedColumns = o.UsedColumns
 	if o.KnowsUnits != nil && !mustCompareAllRecords(spec, options.Kept) {
 		options.MayPlanUnits = func(isLocal bool) bool { return o.KnowsUnits() && (!isLocal || isNeverSent(spec, o, policy)) }
 	}

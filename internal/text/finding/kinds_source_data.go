@@ -126,15 +126,16 @@ var (
 		Name:     "damaged-file",
 		Severity: Critical,
 		Meaning: "A tar or Parquet file of the source is cut off or malformed. Its records are left out. If the table may have rows of them and cannot tell which, the run drops no rows, as with `add=True`. " +
-			"`map_batches` raises an error when the other records are done, unless it has `errors=\"skip\"` and the edition or a rule for this kind.",
+			"`map_batches` raises an error, unless it has `errors=\"skip\"` and the edition or a rule for this kind.",
 		Edition2027: Warn,
 	})
-	LateMember = define(topicRecords, &Kind{
-		Name:     "late-member",
+	LateColumn = define(topicRecords, &Kind{
+		Name:     "late-column",
 		Severity: Info,
-		Meaning: "A shard has a member that the shards which were read before the start do not have, so earlier batches lacked that column. " +
-			"If records have failed, `map_batches` tries them once more with it.",
-		Remedy: "name it in `columns`",
+		Meaning: "A shard has a column that the shards which were read before the start do not have, so earlier batches lacked it. " +
+			"If records have failed, `map_batches` tries them once more with it. With the edition or a rule for this kind, a few shards always stand for all.",
+		Remedy:      "name it in `columns`",
+		Edition2027: Warn,
 	})
 	RecordFileUnreadable = define(topicRecords, &Kind{
 		Name:     "record-file-unreadable",

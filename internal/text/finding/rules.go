@@ -36,6 +36,18 @@ func ActionFor(rules *volleyv1.WarningRules, f *volleyv1.Finding) Action {
 	return action
 }
 
+// HasRule reports whether the rules, which may be nil, say what to do about a kind.
+func HasRule(rules *volleyv1.WarningRules, kind *Kind) bool {
+	_, isNamed := findAction(rules, kind.Name)
+	_, hasRuleForAll := findAction(rules, AllKinds)
+	return isNamed || hasRuleForAll
+}
+
+// IsAccepted reports whether a rule, such as one of the edition, lets a job go on in spite of a kind.
+func IsAccepted(rules *volleyv1.WarningRules, kind *Kind) bool {
+	return HasRule(rules, kind) && ActionFor(rules, kind.New("", "")) != Fail
+}
+
 func findAction(rules *volleyv1.WarningRules, name string) (_ Action, isNamed bool) {
 	switch {
 	case slices.Contains(rules.GetError(), name):

@@ -32,6 +32,7 @@ from .function import BatchLoader, BatchOptions, unwrap_partial
 from .libraries import LIBRARIES, require_libraries
 from .serve import serve_batches
 from .source import to_map_keys
+from .used_columns import list_used_columns
 
 # How much of the failed records an error shows.
 _NAMED_RECORDS, _NAMED_FIELDS, _MAX_FIELD_LENGTH = 5, 3, 120
@@ -40,6 +41,8 @@ _BROKEN_SECONDS, _BROKEN_RECORDS = 15, 1000
 # The share of batches with a bad record from which their repeated preparing is worth advice.
 _REPEATED_SHARE = 0.25
 _DAMAGED_FILE = "damaged-file"
+# That of a source which is refused before its job.
+_REFUSED_STATUS = 1
 
 
 @returns_plan_for_dry_run
@@ -116,7 +119,8 @@ def map_batches(
     shipment = Shipment(loader)
     shipment.flags += to_reuse_flags(keep_done, accept, needs)
     shipment.code_arguments = dict(zip(("fn", "prepare", "prepare_each"), loader._functions, strict=False))
-    shipment.flags.append(f"--kept-columns={json.dumps(kept)}")
+    used = list_used_columns(next(step for step in (prepare_each, prepare, fn) if step is not None))
+    shipment.flags += [f"--kept-columns={json.dumps(kept)}", f"--used-columns={json.dumps(used)}"]
     shipment.options = _list_row_options(needs.get("reuse"), options)
     shipment.survey.modules.update(LIBRARIES, ["pandas"] if format == "pandas" else [])
     with scratch_folder() as folder, current_log().prefer_own("records-skipped"):
@@ -134,7 +138,7 @@ def map_batches(
             return shipment.preview("run-batches", own, needs, entry)
         start = functools.partial(shipment.start, "run-batches", own, needs, entry, on_event=lambda _: None)
         job = _await_job(start(), errors)
-        if needs["reuse"] is not False and _may_have_lacked_members(job):
+        if needs["reuse"] is not False and _may_have_lacked_columns(job, used):
             job = _await_job(start(), errors)
         _raise_for_damaged_files(job, errors)
         _report_failures(job, shipment.survey.classes, 0 if prepare is None else batch)  # the source may be in the folder
@@ -252,9 +256,10 @@ def _await_job(job: Job, errors: str) -> Job:
     return job
 
 
-def _may_have_lacked_members(job: Job) -> bool:
-    """Whether records have failed in a job whose tasks found further members in their shards. The table now knows those."""
-    return job.progress.failed > 0 and any(finding.kind == "late-member" for finding in job.warnings)
+def _may_have_lacked_columns(job: Job, used: list[str] | None) -> bool:
+    """Whether records have failed in a job whose tasks found further columns that the function may use. The table now knows those."""
+    late = [finding.subject for finding in job.warnings if finding.kind == "late-column"]
+    return job.progress.failed > 0 and any(used is None or name in used for name in late)
 
 
 def _follow_job(job: Job, ends_if_broken: bool) -> None:
@@ -277,7 +282,9 @@ def _raise_for_damaged_files(job: Job, errors: str) -> None:
     if any(finding.kind == _DAMAGED_FILE for finding in log.list_shown()):
         texts = [finding.text for finding in job.warnings if finding.kind == _DAMAGED_FILE]
         remedy = 'errors="skip"' if log.edition else 'errors="skip" with volley.edition(2027)'
-        raise VolleyError("\n".join([*texts, f"the other records are done; mend or remove such files, or let {remedy} leave them out"]))
+        error = VolleyError("\n".join([*texts, f"the other records are done; mend or remove such files, or let {remedy} leave them out"]))
+        error.status = _REFUSED_STATUS
+        raise error
 
 
 def _report_failures(job: Job, classes: Classes, prepared_at_once: int) -> None:
