@@ -49,6 +49,8 @@ type comparison struct {
 	takesFromTable bool
 	// removed is nil unless Map.keep_removed has added records.
 	removed *removedFiles
+	// unitJobs are the earlier ones with DataSet.units, the newest first, if the new job has none.
+	unitJobs []*earlierJob
 }
 
 // changesSince says what makes a task of an earlier job other work than now.

@@ -57,6 +57,9 @@ func (mp *mapPlanner) planRecords(ctx context.Context, out *plan, now *compariso
 	if err := matchTableRuns(ctx, m, out); err != nil {
 		return err
 	}
+	if err := explainByUnitJobs(ctx, m); err != nil {
+		return err
+	}
 	data, causes := points.DataOf(now.Spec), m.causesOfTodo()
 	freeMemoryIfLarge(data)
 	counts := &volleyv1.RecordPlan{

@@ -237,6 +237,7 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 
 // planMap plans a map with Map.data.
 func (pl *Planner) planMap(ctx context.Context, out *plan, now *comparison, jobs []*earlierJob) error {
+	now.unitJobs = slices.DeleteFunc(slices.Clone(jobs), func(j *earlierJob) bool { return !hasUnits(j) })
 	jobs = slices.DeleteFunc(slices.Clone(jobs), hasUnits) // the runs of their table speak for them
 	if len(jobs) == 0 {
 		return pl.maps.planRecords(ctx, out, now, nil, pl.MaxTaskGroups)
