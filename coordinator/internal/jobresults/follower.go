@@ -123,7 +123,10 @@ func (f *follower) sendNewRecords(ctx context.Context, progress *Progress, ended
 	l.findPositions()
 	l.order = dataset.NewPlainOrder(layout.Records())
 	if ended && f.sent.Empty() { // otherwise a further unit could change the indexes that were sent
-		l.order = dataset.NewSourceOrder(f.points.Set)
+		l.order, err = dataset.ReadSourceOrder(ctx, f.points.Set)
+		if err != nil {
+			return err
+		}
 	}
 	if l.states, err = ReadRecordStates(ctx, l.engine, progress, layout, false); err != nil {
 		return err

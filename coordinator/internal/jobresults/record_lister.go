@@ -130,7 +130,10 @@ func (l *recordLister) readStates(ctx context.Context, byMetric bool) (wanted *s
 		return nil, err
 	}
 	layout := l.points.Set.Layout()
-	l.order = dataset.NewSourceOrder(l.points.Set)
+	l.order, err = dataset.ReadSourceOrder(ctx, l.points.Set)
+	if err != nil {
+		return nil, err
+	}
 	if l.states, err = ReadRecordStates(ctx, l.engine, j, layout, false); err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ package dataset
 
 import (
 	"cmp"
+	"context"
 	"iter"
 	"slices"
 	"sort"
@@ -16,7 +17,7 @@ import (
 // SourceOrder has the place of each record in its source, which users know as its index. That is the record's number,
 // except in a plan by unit, where records are numbered as they are found.
 type SourceOrder struct {
-	// Each move leads from the numbers of a unit's records to their indexes.
+	// Each move leads from the numbers of some records to their indexes.
 	byIndex, byRecord []sharding.Move
 }
 
@@ -26,23 +27,52 @@ func NewPlainOrder(records uint64) SourceOrder {
 	return SourceOrder{byIndex: all, byRecord: all}
 }
 
-// NewSourceOrder returns the order of the records that a set has so far.
-func NewSourceOrder(s *Set) SourceOrder {
+// ReadSourceOrder returns the order of the records that a set has so far.
+func ReadSourceOrder(ctx context.Context, s *Set) (SourceOrder, error) {
 	if !s.HasUnits() {
-		return NewPlainOrder(s.Records())
+		return NewPlainOrder(s.Records()), nil
 	}
-	return orderUnits(slices.Concat(s.Units()))
+	units := slices.DeleteFunc(slices.Concat(s.Units()), func(u *volleyv1.Unit) bool { return u.GetRecords() == 0 })
+	slices.SortFunc(units, func(a, b *volleyv1.Unit) int { return strings.Compare(a.GetName(), b.GetName()) })
+	var runs []sharding.Run
+	for i, u := range units {
+		if i > 0 && u.GetName() < units[i-1].GetLastName() {
+			return sortByKeys(ctx, s, units)
+		}
+		runs = append(runs, sharding.Run{First: u.GetFirstRecord(), Count: u.GetRecords()})
+	}
+	return newOrderOfRuns(runs), nil
 }
 
-// orderUnits sorts its argument. No range of keys lies within another, so the names of the units decide.
-func orderUnits(units []*volleyv1.Unit) (o SourceOrder) {
-	slices.SortFunc(units, func(a, b *volleyv1.Unit) int { return strings.Compare(a.GetName(), b.GetName()) })
-	index := uint64(0)
-	for _, u := range units {
-		if u.GetRecords() > 0 {
-			o.byIndex = append(o.byIndex, sharding.Move{From: u.GetFirstRecord(), To: index, Count: u.GetRecords()})
-			index += u.GetRecords()
+// sortByKeys is for ranges that interleave, which only rangeSource.listAgain makes. So they are few enough for memory.
+func sortByKeys(ctx context.Context, s *Set, ranges []*volleyv1.Unit) (SourceOrder, error) {
+	keys := make([]string, s.Records())
+	runs := make([]sharding.Run, 0, len(keys))
+	for _, u := range ranges {
+		own, err := openUnit(ctx, s, u, nil)
+		if err != nil {
+			return SourceOrder{}, err
 		}
+		for i, f := range own.index.files.eachFile {
+			record := u.GetFirstRecord() + uint64(i)
+			keys[record] = f.name
+			runs = append(runs, sharding.Run{First: record, Count: 1})
+		}
+	}
+	slices.SortFunc(runs, func(a, b sharding.Run) int { return strings.Compare(keys[a.First], keys[b.First]) })
+	return newOrderOfRuns(runs), nil
+}
+
+// newOrderOfRuns gives the records of some runs successive indexes.
+func newOrderOfRuns(runs []sharding.Run) (o SourceOrder) {
+	index := uint64(0)
+	for _, run := range runs {
+		if last := len(o.byIndex) - 1; last >= 0 && o.byIndex[last].Old().End() == run.First {
+			o.byIndex[last].Count += run.Count
+		} else {
+			o.byIndex = append(o.byIndex, sharding.Move{From: run.First, To: index, Count: run.Count})
+		}
+		index += run.Count
 	}
 	o.byRecord = slices.SortedFunc(slices.Values(o.byIndex), func(a, b sharding.Move) int { return cmp.Compare(a.From, b.From) })
 	return o
