@@ -41,7 +41,7 @@ func (s *clusterService) GetServerInfo(ctx context.Context, _ *volleyv1.GetServe
 	err := s.engine.View(ctx, func(st *state.State) {
 		out.ClusterId, out.Jobs, out.Nodes = st.ClusterID(), uint64(st.Jobs()), uint64(st.ReadyWorkers())
 		out.JobFormat = min(state.MaxFormat(), s.newestFormatOfWorkers(st))
-		out.HasOlderWorkers = s.hasWorkerBefore(st, out.GetJobFormat())
+		out.JobFormatOfAllWorkers = s.oldestFormatOfWorkers(st)
 	})
 	out.KnowsRecords = out.GetJobFormat() >= state.FormatRecords
 	out.KnowsFormat8 = out.GetJobFormat() >= state.FormatWrittenValues
@@ -68,17 +68,17 @@ func (s *clusterService) newestFormatOfWorkers(st *state.State) uint32 {
 	return cmp.Or(newest, fields.NewestFormat)
 }
 
-// hasWorkerBefore reports whether a connected one does not know a format of job.
-func (s *clusterService) hasWorkerBefore(st *state.State, format uint32) bool {
+// oldestFormatOfWorkers returns the newest format of job that this program and all connected workers know.
+func (s *clusterService) oldestFormatOfWorkers(st *state.State) uint32 {
+	oldest := uint32(fields.NewestFormat)
 	for _, w := range st.Workers() {
-		if workerneed.FormatOf(w.Hello) >= format {
-			continue
-		}
-		if connected, _ := s.workers.LastHeard(w.Num); connected {
-			return true
+		if format := workerneed.FormatOf(w.Hello); format < oldest {
+			if connected, _ := s.workers.LastHeard(w.Num); connected {
+				oldest = format
+			}
 		}
 	}
-	return false
+	return oldest
 }
 
 // ListNodes implements ClusterService.

@@ -720,8 +720,8 @@ func TestServerInfoSaysWhetherWorkersKnowRecords(t *testing.T) {
 		s := &clusterService{engine: c.engine, workers: connectedWorkers{numbers: tt.connected}}
 		if info, err := s.GetServerInfo(c.Ctx, nil); err != nil || info.GetKnowsRecords() != tt.want {
 			t.Errorf("with the workers %v: %v, %v; want %t", tt.connected, info, err, tt.want)
-		} else if isMixed := len(tt.connected) == 3; info.GetHasOlderWorkers() != isMixed {
-			t.Errorf("with the workers %v, has_older_workers is %t", tt.connected, !isMixed)
+		} else if isMixed := len(tt.connected) == 3; (info.GetJobFormatOfAllWorkers() < info.GetJobFormat()) != isMixed {
+			t.Errorf("with the workers %v: %v", tt.connected, info)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func uniteDamagedShards(j *Job, found []*volleyv1.Finding) []*volleyv1.Finding {
 	if first < 0 {
 		return found
 	}
-	damaged := slices.DeleteFunc(slices.Clone(GainedUnits(j)), func(u *volleyv1.Unit) bool { return u.GetError() == "" })
+	damaged := slices.DeleteFunc(slices.Clone(GainedUnits(j)), func(u *volleyv1.Unit) bool { return u.GetError() == "" || u.GetIsMissed() })
 	if len(damaged) < 2 {
 		return found
 	}

@@ -344,6 +344,46 @@ def test_damage_has_one_status_wherever_it_is_found(project):
         assert refusal.value.status == 1
 
 
+@pytest.mark.parametrize("action", ["ignore", "error"])
+def test_rule_for_all_warnings_accepts_nothing(project, action):
+    project.add_shards(6)
+    project.rules = {"all": action, "script-variables-not-passed": "ignore"}
+    project.run()
+    assert set(pd.read_parquet("output")["members"]) == {"__key__ __url__ jpg raw"}
+    shutil.rmtree("output")
+    project.bucket.put("105.tar", project.bucket.objects["105.tar"][0][:1700])
+    project.run(status=1, errors="skip", columns=["__key__", "jpg"])
+    assert "105.tar" in project.errors
+    assert subprocess.run([os.environ["VOLLEY_BINARY"], "wait", "batches-output"], capture_output=True).returncode == 1
+
+
+@pytest.mark.parametrize("errors", ["raise", "skip"])
+def test_shard_that_goes_during_the_job_is_no_damage(project, errors):
+    project.add_shards(6)
+
+    class Vanishing(dict):
+        def __contains__(self, key):  # which a listing does not ask
+            return key != "106.tar" and super().__contains__(key)
+
+    project.bucket.objects = Vanishing(project.bucket.objects)
+    project.run(status=1 if errors == "raise" else 0, errors=errors)
+    assert "106.tar" in project.errors and ("JobFailed" in project.errors) == (errors == "raise")
+    del project.shards["106.tar"]
+    project.check_table()
+
+
+def test_dry_run_knows_the_records_that_have_failed(project):
+    project.add_shards(6)
+    project.put_shard("104.tar", {"wrong": b"bad"})
+    Path("label.py").write_text(SCRIPT.replace("print(job.progress.total)", "print(job.new, job.failed, job.changed) if hasattr(job, 'new') else None"))
+    for _ in range(2):
+        project.run(errors="skip")
+        project.run(errors="skip", dry_run=True)
+        assert project.output.split() == ["0", "1", "0"]
+    project.run(factor=2, errors="skip", dry_run=True)
+    assert project.output.split() == ["0", "0", "27"]
+
+
 def test_all_damaged_shards_are_named(project):
     project.add_shards(6)
     names = [f"{n}-cut.tar" for n in range(200, 240)]

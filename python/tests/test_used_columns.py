@@ -54,7 +54,7 @@ def read_in_class(batch):
 @pytest.mark.parametrize(
     ("function", "wanted"),
     [
-        (lambda batch: {"one": 1}, []),
+        (lambda batch: (print("a batch"), batch["a"]), ["a"]),
         (lambda batch: batch["a"] + batch["b"] + batch["a"], ["a", "b"]),
         (lambda batch: [batch["a"][n] for n in batch["b"]], ["a", "b"]),
         (lambda batch: sum(batch["a"][n] for n in range(3)), ["a"]),
@@ -74,6 +74,8 @@ def read_in_class(batch):
         (lambda batch: [batch[name] for name in "ab"], None),
         (lambda batch: lambda: len(batch), None),
         (lambda batch: locals(), None),
+        (lambda batch: print(), None),
+        (lambda batch: (batch["a"], print("SELECT * FROM batch")), None),
         (fill, None),
         (read_in_class, None),
         (decorate(Model.label), None),

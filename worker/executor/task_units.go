@@ -131,16 +131,20 @@ func openGainedUnit(ctx context.Context, s *Slot, t *Task) (_ *taskUnits, err er
 	if u.GetRecords() > 0 {
 		units.records = []sharding.Run{sharding.RecordsOfGainedTask(u, t.Index)}
 	}
-	if u.GetError() != "" {
+	if u.GetIsMissed() {
+		units.remarks = append(units.remarks, finding.ShardMissed.New(u.GetName(), u.GetName()+": "+u.GetError()))
+	} else if u.GetError() != "" {
 		units.remarks = append(units.remarks, finding.DamagedFile.New(u.GetName(), u.GetName()+": "+u.GetError(), "count", "1"))
 	}
-	units.remarks = append(units.remarks, findLateMembers(t.Spec.GetSpace().GetMap(), u)...)
+	if finding.IsAccepted(t.Spec.GetWarningRules(), finding.LateColumn) { // otherwise the program cannot see them
+		units.remarks = append(units.remarks, findLateColumns(t.Spec.GetSpace().GetMap(), u)...)
+	}
 	units.release, err = set.HoldGainedUnit(ctx, u, shard)
 	return units, err
 }
 
-// findLateMembers names the members of a shard that are no columns of the data set, unless the map has chosen those.
-func findLateMembers(m *volleyv1.Map, u *volleyv1.Unit) (found []*volleyv1.Finding) {
+// findLateColumns names the members of a shard that are no columns of the data set, unless the map has chosen those.
+func findLateColumns(m *volleyv1.Map, u *volleyv1.Unit) (found []*volleyv1.Finding) {
 	for _, name := range u.GetColumns() {
 		if len(m.GetColumns()) == 0 && !slices.Contains(m.GetData().GetColumns(), name) {
 			found = append(found, finding.LateColumn.New(name, fmt.Sprintf("only some batches have the column %q, which the first shards lack", name)))

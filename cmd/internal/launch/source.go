@@ -80,7 +80,7 @@ func knowsUnits(ctx context.Context, o *folder.Opener, stateDir string) bool {
 	if stateDir == "" || embedded.MayHaveOwner(stateDir) {
 		_ = o.AskExisting(ctx, nil, func(s *folder.Session) error { // the submit reports a lasting error
 			info, err := s.ServerInfo(ctx)
-			knows = err != nil || (info.GetJobFormat() >= formatOfUnits && !info.GetHasOlderWorkers())
+			knows = err != nil || min(info.GetJobFormat(), info.GetJobFormatOfAllWorkers()) >= formatOfUnits
 			return err
 		})
 	}

@@ -38,11 +38,10 @@ func planUnits(ctx context.Context, t tableOpener, spec *volleyv1.JobSpec, notes
 	keepsAllRows := j.submission.KeepDone || spec.GetProvenance().GetAccept()
 	o.NeedsAllRecords = refusesDrops || !t.reuses || keepsAllRows
 	o.AcceptsLateColumns = finding.IsAccepted(spec.GetWarningRules(), finding.LateColumn)
-	o.AcceptsLateDamage = finding.IsAccepted(spec.GetWarningRules(), finding.DamagedFile)
 	o.OnFullRead = func(shards int, bytes int64) {
 		if t.onNote != nil {
-			t.onNote(fmt.Sprintf("reading %s shards (%s) first, to learn all their columns; with volley.edition(%s) a few are enough",
-				render.Count(uint64(shards)), render.Bytes(bytes), jobfile.Edition))
+			t.onNote(fmt.Sprintf("reading %s shards (%s) first, to learn all their columns; a few are enough %s",
+				render.Count(uint64(shards)), render.Bytes(bytes), jobfile.SayHowToAccept(spec, finding.LateColumn)))
 		}
 	}
 	units, warnings, err := j.Data.PlanUnits(ctx, spec, o)

@@ -51,6 +51,10 @@
 // the table's runs, since it lacks the identities of known units (planUnits in
 // coordinator/internal/planner/unit_planner.go).
 //
+// A source with a damaged shard is refused, as by an exact plan, unless BuildOptions.SkipsDamaged. If a task finds the
+// damage, the job fails in the end. So that no record loses its row then, the submit reads all new shards before a
+// job drops the rows of an old one (listUncheckedShards in shard_choice.go).
+//
 // All files of Parquet together decide the types in which a program sees a row, and those are part of its identity. So the
 // submit reads the footer of each new file, and one for each set of types among the known ones (describeShards in
 // shard_schema.go). If the types have changed, it converts the known identities without reading their shards.

@@ -27,9 +27,10 @@ type shardChoice struct {
 	known map[shardVersion]*volleyv1.Unit
 	// changed are the names of shards that the table has in another version.
 	changed map[string]bool
-	// mayBeAnywhere says that the table has rows whose records could now be in any shard, or that must stay if any
-	// shard is damaged.
+	// mayBeAnywhere says that the table has rows whose records could now be in any shard.
 	mayBeAnywhere bool
+	// mayBeDamaged are the shards that must be seen to be whole before the job drops a row: see listUncheckedShards.
+	mayBeDamaged map[shardVersion]bool
 	// lastReadable has by name the newest version of a changed shard that can stand in for it.
 	lastReadable map[string]*volleyv1.Unit
 	// triedRecords is how many of the source's first records a trial has done.
@@ -38,9 +39,8 @@ type shardChoice struct {
 	triedKeys []*volleyv1.IdentityPiece
 }
 
-func newShardChoice(source unitSource, adds bool, shards []*volleyv1.Unit, o UnitOptions) *shardChoice {
+func newShardChoice(source unitSource, adds bool, shards []*volleyv1.Unit, notes TableNotes) *shardChoice {
 	m := source.m
-	notes := o.Table
 	c := &shardChoice{known: map[shardVersion]*volleyv1.Unit{}, changed: map[string]bool{}, lastReadable: map[string]*volleyv1.Unit{}}
 	isListed := map[shardVersion]bool{}
 	for _, u := range shards {
@@ -63,8 +63,7 @@ func newShardChoice(source unitSource, adds bool, shards []*volleyv1.Unit, o Uni
 	// Once a run has replaced the table, the records of the shards that it lacked have been searched for.
 	wereSearched := false
 	for _, run := range notes.Runs {
-		needsWholeSource := mayRecordsMove(m, adds) || (!adds && !o.AcceptsLateDamage)
-		mayHaveMoved := !wereSearched && needsWholeSource
+		mayHaveMoved := !wereSearched && mayRecordsMove(m, adds)
 		hasReplacedTable := !run.Adds && len(run.Units) > 0
 		wereSearched = wereSearched || (hasReplacedTable && !adds)
 		hasOtherColumns := len(run.Units) > 0 && !hasSameNames(m.GetColumns(), run.Map.GetColumns())
@@ -88,6 +87,33 @@ func newShardChoice(source unitSource, adds bool, shards []*volleyv1.Unit, o Uni
 		}
 	}
 	return c
+}
+
+// listUncheckedShards returns those that no run has read, if a job that replaces the table may drop rows. A source that
+// is refused for a damaged shard must lose none.
+func listUncheckedShards(c *shardChoice, shards []*volleyv1.Unit, notes TableNotes) map[shardVersion]bool {
+	unchecked := map[shardVersion]bool{}
+	for _, u := range shards {
+		unchecked[versionOf(u)] = true
+	}
+	mayDropRows := notes.HasUnknownRows
+	wasReplaced := false // the rows of the older runs are gone
+	for _, run := range notes.Runs {
+		hasLostShard := false
+		for _, u := range run.Units {
+			if u.GetError() == "" {
+				delete(unchecked, versionOf(u))
+				hasLostShard = hasLostShard || c.known[versionOf(u)] == nil
+			}
+		}
+		hadExactPlan := len(run.Units) == 0 && !run.IsTrial
+		mayDropRows = mayDropRows || (!wasReplaced && (hasLostShard || hadExactPlan))
+		wasReplaced = wasReplaced || !run.Adds
+	}
+	if !mayDropRows {
+		return nil
+	}
+	return unchecked
 }
 
 // identifiesAlike reports whether a record has the same identity and key in two maps.
@@ -146,5 +172,5 @@ func cutBeforeWildcard(over string) string { return over[:strings.IndexAny(over+
 
 // mustCompare reports whether the submit has to read a shard that is not known.
 func (c *shardChoice) mustCompare(shard *volleyv1.Unit) bool {
-	return c.mayBeAnywhere || c.changed[shard.GetName()]
+	return c.mayBeAnywhere || c.changed[shard.GetName()] || c.mayBeDamaged[versionOf(shard)]
 }

@@ -85,7 +85,10 @@ func newShardPlanner(b *builder, options table.Options, store *unitStore) (*shar
 
 // plan reads the shards that the job needs before it starts, and leaves the others unread.
 func (p *shardPlanner) plan(ctx context.Context, adds bool, o UnitOptions) (*unitPlan, error) {
-	choice := newShardChoice(p.source, adds, p.shards, o)
+	choice := newShardChoice(p.source, adds, p.shards, o.Table)
+	if !adds && !p.o.SkipsDamaged {
+		choice.mayBeDamaged = listUncheckedShards(choice, p.shards, o.Table)
+	}
 	for _, shard := range slices.Backward(p.shards) { // the oldest are the first to be archived
 		if choice.known[versionOf(shard)] != nil {
 			remote.NoteReadable(ctx, shard.GetName())

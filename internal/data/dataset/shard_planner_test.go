@@ -36,7 +36,7 @@ type unitRun struct {
 // runByUnit continues the table of an earlier run, which may be nil.
 func runByUnit(t *testing.T, dir string, m *volleyv1.Map, o BuildOptions, earlier *unitRun) (*unitRun, error) {
 	t.Helper()
-	return runWithUnitOptions(t, dir, m, o, UnitOptions{AcceptsLateColumns: true, AcceptsLateDamage: true}, earlier)
+	return runWithUnitOptions(t, dir, m, o, UnitOptions{AcceptsLateColumns: true}, earlier)
 }
 
 func runWithUnitOptions(t *testing.T, dir string, m *volleyv1.Map, o BuildOptions, units UnitOptions, earlier *unitRun) (*unitRun, error) {
@@ -380,7 +380,6 @@ func TestShardsThatCouldChangeTheColumnsAreReadFirst(t *testing.T) {
 	}{
 		"any member may be used":       {&volleyv1.Map{Over: "samples"}, nil, 0},
 		"the first has the used one":   {&volleyv1.Map{Over: "samples"}, []string{"jpg"}, 7},
-		"none is used":                 {&volleyv1.Map{Over: "samples"}, []string{}, 7},
 		"the last has the used one":    {&volleyv1.Map{Over: "samples"}, []string{"txt"}, 6},
 		"none has the used one":        {&volleyv1.Map{Over: "samples"}, []string{"png"}, 0},
 		"the members are named":        {&volleyv1.Map{Over: "samples", Columns: []string{"jpg"}}, nil, 7},
@@ -421,7 +420,14 @@ func TestNoRowIsDroppedBeforeDamageIsFound(t *testing.T) {
 	if r, err := runWithUnitOptions(t, dir, m, o, UnitOptions{}, first); err != nil || r.readByTasks != 8 {
 		t.Errorf("a job that drops no rows does not leave the new shards to its tasks: %v", err)
 	}
+	otherColumns := &volleyv1.Map{Over: "*.tar", Typed: true, Serve: true, Columns: []string{"jpg"}}
+	if _, err := runByUnit(t, dir, otherColumns, o, first); err == nil || !strings.Contains(err.Error(), "5.tar") {
+		t.Errorf("got %v for other columns, want a refusal", err)
+	}
 	must(t, os.Remove(filepath.Join(dir, "a.tar")))
+	if r, err := runByUnit(t, dir, m, BuildOptions{SkipsDamaged: true}, first); err != nil || r.readByTasks != 8 {
+		t.Errorf("a job that skips damaged shards does not leave the new ones to its tasks: %v", err)
+	}
 	if _, err := runWithUnitOptions(t, dir, m, o, UnitOptions{}, first); err == nil || !strings.Contains(err.Error(), "5.tar") {
 		t.Errorf("got %v, want a refusal", err)
 	}

@@ -57,12 +57,19 @@ func ReadShard(ctx context.Context, m *volleyv1.Map, set *Set, unread *volleyv1.
 	switch damage := findDamage(unread, err); {
 	case damage != nil:
 		failed.Error = damage.Msg
+		failed.IsMissed = isPassingFault(remote.FindObjectError(err))
 	case hasChangedHere(set.at, fileOfShard(set.at, unread)):
 		failed.Error = "it has changed or gone since it was listed"
+		failed.IsMissed = true
 	default:
 		return nil, err
 	}
 	return &TaskShard{BuiltUnit: &BuiltUnit{Unit: failed}}, nil
+}
+
+// isPassingFault reports whether a result of remote.FindObjectError need not have been there at the time of the listing.
+func isPassingFault(cause error) bool {
+	return cause != nil && !errors.Is(cause, remote.ErrRefused) && !errors.Is(cause, remote.ErrArchived)
 }
 
 // hasChangedHere reports whether a local file is not as listed, although this node has its folder.

@@ -26,8 +26,6 @@ type UnitOptions struct {
 	NeedsAllRecords bool
 	// AcceptsLateColumns lets a few shards stand for all, even if another could have a further column or media.
 	AcceptsLateColumns bool
-	// AcceptsLateDamage lets a job drop rows while a shard that may be damaged is unread.
-	AcceptsLateDamage bool
 	// OnFullRead is called before so many shards are read only for want of AcceptsLateColumns.
 	OnFullRead func(shards int, bytes int64)
 	// OnProgress is called often with what has been done so far, such as "listed 12 objects". Calls do not overlap.

@@ -119,7 +119,7 @@ func TestShardChoice(t *testing.T) {
 		"it was damaged":                 {plain, false, NotedRun{Map: plain, Units: []*volleyv1.Unit{{Name: "a", Etag: "1", Error: "cut off"}}}, "ttt"},
 	} {
 		shards := []*volleyv1.Unit{a, shard("b", "1"), shard("c", "1")}
-		choice := newShardChoice(unitSource{m: c.now}, c.adds, shards, UnitOptions{Table: TableNotes{Runs: []NotedRun{c.run}, Pieces: map[string]bool{"a1": true}}, AcceptsLateDamage: true})
+		choice := newShardChoice(unitSource{m: c.now}, c.adds, shards, TableNotes{Runs: []NotedRun{c.run}, Pieces: map[string]bool{"a1": true}})
 		got := ""
 		for _, u := range shards {
 			switch {
@@ -144,7 +144,7 @@ func TestRecordsOfGoneShardsAreSearchedOnce(t *testing.T) {
 	added := &volleyv1.Unit{Name: "added"}
 	for _, adds := range []bool{false, true} {
 		runs := []NotedRun{{Map: m, Units: []*volleyv1.Unit{kept}, Adds: adds}, {Map: m, Units: []*volleyv1.Unit{kept, {Name: "gone"}}}}
-		if got := newShardChoice(unitSource{m: m}, false, []*volleyv1.Unit{kept, added}, UnitOptions{Table: TableNotes{Runs: runs}, AcceptsLateDamage: true}).mustCompare(added); got != adds {
+		if got := newShardChoice(unitSource{m: m}, false, []*volleyv1.Unit{kept, added}, TableNotes{Runs: runs}).mustCompare(added); got != adds {
 			t.Errorf("after a run with adds=%t, the submit reads a new shard: %t", adds, got)
 		}
 	}

@@ -339,6 +339,9 @@ func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error
 		addDataError(l.report, root, err)
 		return nil
 	}
+	if built.NeedsUnitPlan() {
+		failForUnreadShards(l.Spec, options)
+	}
 	keepRowsOfOtherRecords(l.report, root, l.Spec, built)
 	warnOfTable(l.report, root, "map.over", built.Warnings())
 	if !m.GetPlacesFiles() {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
@@ -67,14 +68,33 @@ func chooseLargeSourceOptions(options *dataset.BuildOptions, spec *volleyv1.JobS
 	}
 	if o.SkipsDamagedFiles && spec.GetSpace().GetMap().GetOnError() == volleyv1.OnError_ON_ERROR_SKIP {
 		options.SkipsDamaged = finding.IsAccepted(spec.GetWarningRules(), finding.DamagedFile)
-		if !finding.HasRule(spec.GetWarningRules(), finding.DamagedFile) {
-			options.DamageHint = `with volley.edition(` + Edition + `), errors="skip" leaves such files out`
+		if !options.SkipsDamaged {
+			options.DamageHint = `errors="skip" leaves such files out ` + SayHowToAccept(spec, finding.DamagedFile)
 		}
 	}
 	options.UsedColumns = o.UsedColumns
 	if o.KnowsUnits != nil && !mustCompareAllRecords(spec, options.Kept) {
 		options.MayPlanUnits = func(isLocal bool) bool { return o.KnowsUnits() && (!isLocal || isNeverSent(spec, o, policy)) }
 	}
+}
+
+// failForUnreadShards makes a job with units fail in the end for a shard that it may not leave out.
+func failForUnreadShards(spec *volleyv1.JobSpec, options dataset.BuildOptions) {
+	if !options.SkipsDamaged {
+		spec.WarningRules = finding.WithError(spec.GetWarningRules(), finding.DamagedFile)
+	}
+	if spec.GetSpace().GetMap().GetOnError() != volleyv1.OnError_ON_ERROR_SKIP {
+		spec.WarningRules = finding.WithError(spec.GetWarningRules(), finding.ShardMissed)
+	}
+}
+
+// SayHowToAccept ends a sentence with what a Python script needs for finding.IsAccepted. Its own rules win over the edition.
+func SayHowToAccept(spec *volleyv1.JobSpec, kind *finding.Kind) string {
+	rules := spec.GetWarningRules()
+	if len(rules.GetIgnore())+len(rules.GetWarn()) == 0 && !slices.Contains(rules.GetError(), finding.AllKinds) {
+		return "with volley.edition(" + Edition + ")"
+	}
+	return fmt.Sprintf(`with warnings={%q: "warn"}`, kind.Name)
 }
 
 // mustCompareAllRecords reports whether a job is to be refused for equal keys or kept columns, which a plan by unit

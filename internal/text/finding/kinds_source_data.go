@@ -129,6 +129,12 @@ var (
 			"`map_batches` raises an error, unless it has `errors=\"skip\"` and the edition or a rule for this kind.",
 		Edition2027: Warn,
 	})
+	ShardMissed = define(topicRecords, &Kind{
+		Name:     "shard-missed",
+		Severity: Critical,
+		Meaning:  "A shard has changed or gone between the listing and its task, or the server has failed to send it. Its records are left out. That is an error unless the call has `errors=\"skip\"`.",
+		Remedy:   "run the script again",
+	})
 	LateColumn = define(topicRecords, &Kind{
 		Name:     "late-column",
 		Severity: Info,

@@ -36,16 +36,21 @@ func ActionFor(rules *volleyv1.WarningRules, f *volleyv1.Finding) Action {
 	return action
 }
 
-// HasRule reports whether the rules, which may be nil, say what to do about a kind.
-func HasRule(rules *volleyv1.WarningRules, kind *Kind) bool {
-	_, isNamed := findAction(rules, kind.Name)
-	_, hasRuleForAll := findAction(rules, AllKinds)
-	return isNamed || hasRuleForAll
+// IsAccepted reports whether a rule that names a kind, as those of the edition do, lets a job go on in spite of it.
+// A rule for all kinds only says how loud warnings are. rules may be nil.
+func IsAccepted(rules *volleyv1.WarningRules, kind *Kind) bool {
+	action, isNamed := findAction(rules, kind.Name)
+	return isNamed && action != Fail
 }
 
-// IsAccepted reports whether a rule, such as one of the edition, lets a job go on in spite of a kind.
-func IsAccepted(rules *volleyv1.WarningRules, kind *Kind) bool {
-	return HasRule(rules, kind) && ActionFor(rules, kind.New("", "")) != Fail
+// WithError returns a copy of some rules, which may be nil, in which a kind is an error.
+func WithError(rules *volleyv1.WarningRules, kind *Kind) *volleyv1.WarningRules {
+	without := func(names []string) []string {
+		return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == kind.Name })
+	}
+	changed := &volleyv1.WarningRules{Ignore: without(rules.GetIgnore()), Warn: without(rules.GetWarn()), Error: append(without(rules.GetError()), kind.Name)}
+	slices.Sort(changed.GetError())
+	return changed
 }
 
 func findAction(rules *volleyv1.WarningRules, name string) (_ Action, isNamed bool) {

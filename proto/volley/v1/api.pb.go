@@ -5949,10 +5949,11 @@ type GetServerInfoResponse struct {
 	// worker know: see Hello.job_format. 0: a coordinator from before format 10, of
 	// which the flags above tell.
 	JobFormat uint32 `protobuf:"varint,1000,opt,name=job_format,json=jobFormat,proto3" json:"job_format,omitempty"`
-	// A connected worker knows only an older format than `job_format`.
-	HasOlderWorkers bool `protobuf:"varint,1100,opt,name=has_older_workers,json=hasOlderWorkers,proto3" json:"has_older_workers,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The newest format of job that all connected workers know. It may be above
+	// `job_format`. 0: a coordinator from before format 11.
+	JobFormatOfAllWorkers uint32 `protobuf:"varint,1100,opt,name=job_format_of_all_workers,json=jobFormatOfAllWorkers,proto3" json:"job_format_of_all_workers,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *GetServerInfoResponse) Reset() {
@@ -6090,11 +6091,11 @@ func (x *GetServerInfoResponse) GetJobFormat() uint32 {
 	return 0
 }
 
-func (x *GetServerInfoResponse) GetHasOlderWorkers() bool {
+func (x *GetServerInfoResponse) GetJobFormatOfAllWorkers() uint32 {
 	if x != nil {
-		return x.HasOlderWorkers
+		return x.JobFormatOfAllWorkers
 	}
-	return false
+	return 0
 }
 
 // ProcessUsage is what the coordinator's process has used since it started. In
@@ -7685,7 +7686,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04load\x18\x0e \x01(\rR\x04load\x12\x1f\n" +
 	"\vmemory_free\x18\x0f \x01(\x04R\n" +
 	"memoryFree\"\x16\n" +
-	"\x14GetServerInfoRequest\"\xbe\x04\n" +
+	"\x14GetServerInfoRequest\"\xcc\x04\n" +
 	"\x15GetServerInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -7704,8 +7705,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\rknows_format8\x18( \x01(\bR\fknowsFormat8\x12$\n" +
 	"\rknows_format9\x18\x88\x04 \x01(\bR\fknowsFormat9\x12\x1e\n" +
 	"\n" +
-	"job_format\x18\xe8\a \x01(\rR\tjobFormat\x12+\n" +
-	"\x11has_older_workers\x18\xcc\b \x01(\bR\x0fhasOlderWorkers\"\xcc\x01\n" +
+	"job_format\x18\xe8\a \x01(\rR\tjobFormat\x129\n" +
+	"\x19job_format_of_all_workers\x18\xcc\b \x01(\rR\x15jobFormatOfAllWorkers\"\xcc\x01\n" +
 	"\fProcessUsage\x12\x10\n" +
 	"\x03pid\x18\x01 \x01(\x03R\x03pid\x12\x1e\n" +
 	"\vcpu_user_us\x18\x02 \x01(\x03R\tcpuUserUs\x12\"\n" +

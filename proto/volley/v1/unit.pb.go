@@ -60,7 +60,10 @@ type Unit struct {
 	// The URL of the last object of a range.
 	LastName string `protobuf:"bytes,17,opt,name=last_name,json=lastName,proto3" json:"last_name,omitempty"`
 	// The table has the identities and keys of this gained range, so the coordinator does not get them.
-	IsInTable     bool `protobuf:"varint,18,opt,name=is_in_table,json=isInTable,proto3" json:"is_in_table,omitempty"`
+	IsInTable bool `protobuf:"varint,18,opt,name=is_in_table,json=isInTable,proto3" json:"is_in_table,omitempty"`
+	// `error` says that the shard has changed or gone since it was listed, or that
+	// the server has failed to send it.
+	IsMissed      bool `protobuf:"varint,19,opt,name=is_missed,json=isMissed,proto3" json:"is_missed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -217,6 +220,13 @@ func (x *Unit) GetLastName() string {
 func (x *Unit) GetIsInTable() bool {
 	if x != nil {
 		return x.IsInTable
+	}
+	return false
+}
+
+func (x *Unit) GetIsMissed() bool {
+	if x != nil {
+		return x.IsMissed
 	}
 	return false
 }
@@ -522,7 +532,7 @@ var File_volley_v1_unit_proto protoreflect.FileDescriptor
 
 const file_volley_v1_unit_proto_rawDesc = "" +
 	"\n" +
-	"\x14volley/v1/unit.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\"\xa4\x05\n" +
+	"\x14volley/v1/unit.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\"\xc7\x05\n" +
 	"\x04Unit\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\vR\x04name\x12\x18\n" +
 	"\x04etag\x18\x02 \x01(\tB\x04\x80\xd3\x18\vR\x04etag\x12\x18\n" +
@@ -545,7 +555,8 @@ const file_volley_v1_unit_proto_rawDesc = "" +
 	"\x0fschema_identity\x18\x0f \x01(\x06B\x04\x80\xd3\x18\vR\x0eschemaIdentity\x12\x1a\n" +
 	"\x05media\x18\x10 \x03(\tB\x04\x80\xd3\x18\vR\x05media\x12!\n" +
 	"\tlast_name\x18\x11 \x01(\tB\x04\x80\xd3\x18\vR\blastName\x12$\n" +
-	"\vis_in_table\x18\x12 \x01(\bB\x04\x80\xd3\x18\vR\tisInTable\"f\n" +
+	"\vis_in_table\x18\x12 \x01(\bB\x04\x80\xd3\x18\vR\tisInTable\x12!\n" +
+	"\tis_missed\x18\x13 \x01(\bB\x04\x80\xd3\x18\vR\bisMissed\"f\n" +
 	"\bUnitList\x12+\n" +
 	"\x05units\x18\x01 \x03(\v2\x0f.volley.v1.UnitB\x04\x80\xd3\x18\vR\x05units\x12-\n" +
 	"\x06unread\x18\x02 \x03(\v2\x0f.volley.v1.UnitB\x04\x80\xd3\x18\vR\x06unread\"\xa7\x01\n" +

@@ -138,9 +138,8 @@ def map_batches(
             return shipment.preview("run-batches", own, needs, entry)
         start = functools.partial(shipment.start, "run-batches", own, needs, entry, on_event=lambda _: None)
         job = _await_job(start(), errors)
-        if needs["reuse"] is not False and _may_have_lacked_columns(job, used):
+        if needs["reuse"] is not False and _may_have_lacked_columns(job):
             job = _await_job(start(), errors)
-        _raise_for_damaged_files(job, errors)
         _report_failures(job, shipment.survey.classes, 0 if prepare is None else batch)  # the source may be in the folder
     return job
 
@@ -250,16 +249,16 @@ def _to_reuse(given: Any, row_options: dict[str, object]) -> Any:
 def _await_job(job: Job, errors: str) -> Job:
     try:
         _follow_job(job, ends_if_broken=errors == "raise")
+        _raise_for_damaged_files(job)
         job._raise_own_failure()
     finally:
         job.interrupt()
     return job
 
 
-def _may_have_lacked_columns(job: Job, used: list[str] | None) -> bool:
-    """Whether records have failed in a job whose tasks found further columns that the function may use. The table now knows those."""
-    late = [finding.subject for finding in job.warnings if finding.kind == "late-column"]
-    return job.progress.failed > 0 and any(used is None or name in used for name in late)
+def _may_have_lacked_columns(job: Job) -> bool:
+    """Whether records have failed in a job whose tasks found further columns in their shards. The table now knows those."""
+    return job.progress.failed > 0 and any(finding.kind == "late-column" for finding in job.warnings)
 
 
 def _follow_job(job: Job, ends_if_broken: bool) -> None:
@@ -274,14 +273,12 @@ def _follow_job(job: Job, ends_if_broken: bool) -> None:
                 return
 
 
-def _raise_for_damaged_files(job: Job, errors: str) -> None:
-    """A damaged file refuses the source, however late it is found. Only errors="skip" with the edition or a rule accepts it."""
-    log = job._log
-    if errors == "skip" and (log.edition or _DAMAGED_FILE in log.rules):
-        return
-    if any(finding.kind == _DAMAGED_FILE for finding in log.list_shown()):
+def _raise_for_damaged_files(job: Job) -> None:
+    """Raise as if the source had been refused before its job. The command has made this warning an error if it is one."""
+    if any(finding.kind == _DAMAGED_FILE for finding in job._log.list_errors()):
         texts = [finding.text for finding in job.warnings if finding.kind == _DAMAGED_FILE]
-        remedy = 'errors="skip"' if log.edition else 'errors="skip" with volley.edition(2027)'
+        rule = f'warnings={{"{_DAMAGED_FILE}": "warn"}}' if job._log.rules else "volley.edition(2027)"
+        remedy = 'errors="skip"' if job._log.edition and not job._log.rules else f'errors="skip" with {rule}'
         error = VolleyError("\n".join([*texts, f"the other records are done; mend or remove such files, or let {remedy} leave them out"]))
         error.status = _REFUSED_STATUS
         raise error

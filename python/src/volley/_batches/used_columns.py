@@ -6,6 +6,7 @@ from __future__ import annotations
 import dis
 import functools
 import inspect
+import re
 from types import CodeType, FunctionType, MethodType
 from typing import Any
 
@@ -17,7 +18,7 @@ def list_used_columns(function: Any) -> list[str] | None:
     """Return the names if every use of the first argument has the form batch["name"], and else None."""
     found = _find_parameter(function, 0)
     names = None if found is None else _find_subscripts(*found)
-    return None if names is None else sorted(names)
+    return sorted(names) if names else None  # a function that names none has another way to its batch
 
 
 def _find_parameter(function: Any, position: int) -> tuple[CodeType, str] | None:
@@ -35,7 +36,7 @@ def _find_parameter(function: Any, position: int) -> tuple[CodeType, str] | None
 
 
 def _find_subscripts(code: CodeType, variable: str) -> set[str] | None:
-    if _INDIRECT_READERS.intersection(code.co_names):
+    if _INDIRECT_READERS.intersection(code.co_names) or _is_in_query(code, variable):
         return None
     names = set()
     steps = [step for step in dis.get_instructions(code) if step.opname not in ("EXTENDED_ARG", "NOP")]
@@ -56,6 +57,12 @@ def _find_subscripts(code: CodeType, variable: str) -> set[str] | None:
                 return None
             names |= inner_names
     return names
+
+
+def _is_in_query(code: CodeType, variable: str) -> bool:
+    """DuckDB, Polars and pandas look among the caller's variables for the names in a query."""
+    mention = re.compile(rf'(\b(from|join)\s+"?|@){variable}\b', re.IGNORECASE)
+    return any(isinstance(text, str) and mention.search(text) for text in code.co_consts)
 
 
 def _read_subscript(steps: list[dis.Instruction]) -> str | None:
