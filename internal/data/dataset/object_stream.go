@@ -64,12 +64,12 @@ func listSource(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions
 	}
 	isDecided := slices.Contains([]volleyv1.MapFormat{formatFiles, formatSamples, formatParquet}, found.format)
 	isLarge := !s.wantsFirst && s.names <= maxStreamedNames && s.countListed() >= s.enough
-	hasManyObjects := err == nil && isLarge && found.format == formatFiles && !s.mayInterleave()
+	hasManyObjects := err == nil && isLarge && found.format == formatFiles
 	switch {
 	case !s.isPaused():
 	case err != nil && s.names == 1:
 	case err == nil && s.wantsFirst && isDecided: // tables of text may be the first few among other files
-	case hasManyObjects && o.MayPlanUnits(false):
+	case hasManyObjects && !s.mayInterleave() && o.MayPlanUnits(false):
 		return found, s, nil
 	default: // the first objects of several names may also be of other kinds than all of them
 		s.enough = 0

@@ -107,7 +107,9 @@ func listUncheckedShards(c *shardChoice, shards []*volleyv1.Unit, notes TableNot
 			}
 		}
 		hadExactPlan := len(run.Units) == 0 && !run.IsTrial
-		mayDropRows = mayDropRows || (!wasReplaced && (hasLostShard || hadExactPlan))
+		if !wasReplaced && (hasLostShard || hadExactPlan) {
+			mayDropRows = true
+		}
 		wasReplaced = wasReplaced || !run.Adds
 	}
 	if !mayDropRows {

@@ -43,7 +43,8 @@ func TestObjectsAreInTheOrderOfTheirKeysWhateverTheServerDoes(t *testing.T) {
 		must(t, err)
 		reader := set.NewReader(t.Context())
 		for record := range uint64(len(keys)) {
-			if got, want := reader.Describe(record), fmt.Sprintf("s3://photos/%03d.jpg", order.IndexOf(record)); got != want {
+			want := fmt.Sprintf("s3://photos/%03d.jpg", order.IndexOf(record))
+			if got := reader.Describe(record); got != want {
 				t.Fatalf("%s: %s has the index of %s", name, got, want)
 			}
 		}

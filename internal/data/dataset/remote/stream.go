@@ -58,7 +58,8 @@ func listOuterScopes(all []scope) []scope {
 		return slices.ContainsFunc(all, func(outer scope) bool {
 			rest, isInside := strings.CutPrefix(inner.prefix, outer.prefix)
 			reachesAll := !outer.flat || (inner.flat && !strings.Contains(rest, "/"))
-			return outer != inner && !outer.verbatim && isInside && reachesAll
+			isAlsoListed := outer != inner && !outer.verbatim
+			return isAlsoListed && isInside && reachesAll
 		})
 	}
 	scopes := slices.DeleteFunc(slices.Clone(all), func(s scope) bool { return s.verbatim || isCovered(s) })
