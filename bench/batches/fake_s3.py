@@ -128,7 +128,7 @@ class ParquetFiles(MadeUpBucket):
     """All have the same rows, which does not matter until the first batch."""
 
     def __init__(self) -> None:
-        photos = [(b"%09d" % number).ljust(PHOTO_BYTES) for number in range(PARQUET_ROWS)]
+        photos = [(b"\xff\xd8\xff%09d" % number).ljust(PHOTO_BYTES) for number in range(PARQUET_ROWS)]  # they begin as a JPEG does
         content = io.BytesIO()
         pq.write_table(pa.table({"jpg": photos}), content, compression="none", use_dictionary=False, write_statistics=False)
         self.template = content.getvalue()

@@ -375,7 +375,7 @@ def test_shard_that_goes_during_the_job_is_no_damage(project, errors):
 def test_dry_run_knows_the_records_that_have_failed(project):
     project.add_shards(6)
     project.put_shard("104.tar", {"wrong": b"bad"})
-    Path("label.py").write_text(SCRIPT.replace("print(job.progress.total)", "print(job.new, job.failed, job.changed) if hasattr(job, 'new') else None"))
+    Path("label.py").write_text(SCRIPT.replace("job.progress.total", "*[getattr(job, name, '') for name in ('new', 'failed', 'changed')]"))
     for _ in range(2):
         project.run(errors="skip")
         project.run(errors="skip", dry_run=True)

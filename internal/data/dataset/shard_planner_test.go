@@ -404,6 +404,20 @@ func TestShardsThatCouldChangeTheColumnsAreReadFirst(t *testing.T) {
 	}
 }
 
+func TestMediaDoNotMatterIfTheKeptColumnsAreNamed(t *testing.T) {
+	t.Parallel()
+	content := files{}
+	for n := range int32(8) {
+		content[fmt.Sprintf("%d.parquet", n)] = parquetOf(t, []photoRow{{ID: n, Photo: []byte("no photo")}})
+	}
+	m := &volleyv1.Map{Over: "*.parquet", Typed: true, Serve: true}
+	r, err := runWithUnitOptions(t, write(t, t.TempDir(), content), m, BuildOptions{Kept: &KeptColumns{Names: []string{"ID"}}}, UnitOptions{}, nil)
+	must(t, err)
+	if r.readByTasks != 6 {
+		t.Errorf("tasks have read %d shards, want all but the two whose ids are compared", r.readByTasks)
+	}
+}
+
 func TestNoRowIsDroppedBeforeDamageIsFound(t *testing.T) {
 	t.Parallel()
 	content := files{}

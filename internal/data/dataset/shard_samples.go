@@ -12,7 +12,7 @@ import (
 // chooseSamples returns about so many unread shards, or none if the others tell enough.
 func (p *shardPlanner) chooseSamples(list *volleyv1.UnitList, triedRecords uint64, count int) []*volleyv1.Unit {
 	unread := list.GetUnread()
-	namesIDs := len(p.source.m.GetKeyColumns()) > 0 || (p.o.Kept != nil && p.o.Kept.Names != nil)
+	namesIDs := len(p.source.m.GetKeyColumns()) > 0 || p.namesKeptColumns()
 	switch {
 	case len(unread) == 0:
 		return nil
@@ -27,6 +27,8 @@ func (p *shardPlanner) chooseSamples(list *volleyv1.UnitList, triedRecords uint6
 	}
 	return spreadOver(unread, count)
 }
+
+func (p *shardPlanner) namesKeptColumns() bool { return p.o.Kept != nil && p.o.Kept.Names != nil }
 
 // listNamedColumns returns those that the job's keys name.
 func (p *shardPlanner) listNamedColumns() []string {
@@ -51,6 +53,8 @@ func (p *shardPlanner) haveColumns(units []*volleyv1.Unit, names []string) bool 
 func (p *shardPlanner) chooseForExactColumns(list *volleyv1.UnitList, count int) []*volleyv1.Unit {
 	unread := list.GetUnread()
 	switch {
+	case p.source.m.GetFormat() == formatParquet && p.namesKeptColumns(): // media only decide the default
+		return nil
 	case p.source.m.GetFormat() == formatParquet:
 		media := listAllMedia(list.GetUnits())
 		selected := newSelection(p.source.m.GetColumns())
