@@ -374,8 +374,11 @@ def test_shard_that_goes_during_the_job_is_no_damage(project, errors):
 
 def test_dry_run_knows_the_records_that_have_failed(project):
     project.add_shards(6)
-    project.put_shard("104.tar", {"wrong": b"bad"})
     Path("label.py").write_text(SCRIPT.replace("job.progress.total", "*[getattr(job, name, '') for name in ('new', 'failed', 'changed')]"))
+    project.run(errors="skip")
+    project.put_shard("104.tar", {"wrong": b"bad"})
+    project.run(errors="skip", dry_run=True)
+    assert project.output.split() == ["1", "0", "0"]
     for _ in range(2):
         project.run(errors="skip")
         project.run(errors="skip", dry_run=True)
@@ -617,7 +620,7 @@ def test_loose_objects_to_the_end(project):
     project.bucket.put(names[-1], b"bad")
     assert set(project.run("s3://photos/**/*.jpg", errors="skip")) == {f"s3://photos/{name}" for name in names}
     assert names[-1] in project.errors and project.output.split() == [str(MANY)]
-    assert [(row["index"], row["file"]) for row in list_results()] == [(index, f"s3://photos/{name}") for index, name in enumerate(names)]
+    assert [(row["index"], row["file"].removeprefix("s3://photos/")) for row in list_results()] == list(enumerate(names))
     project.lose_state()
     project.bucket.put(names[-1], b"mended")
     assert project.run("s3://photos/**/*.jpg") == [f"s3://photos/{names[-1]}"]

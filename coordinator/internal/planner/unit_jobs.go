@@ -34,7 +34,7 @@ func explainByUnitJobs(ctx context.Context, m *recordMatcher) error {
 }
 
 func explainByUnitJob(ctx context.Context, m *recordMatcher, j *earlierJob, unexplained *sharding.Bitmap) error {
-	isAllDone := !j.hasFailedRecords && j.Done.Len() == j.Size
+	isAllDone := !j.hasFailedRecords && j.counts.GetSucceeded() == j.Size
 	if isAllDone || len(points.DataOf(m.now.Spec).GetIdentities()) == 0 {
 		return nil
 	}
