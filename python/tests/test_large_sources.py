@@ -367,7 +367,8 @@ def test_shard_that_goes_during_the_job_is_no_damage(project, errors):
 
     project.bucket.objects = Vanishing(project.bucket.objects)
     project.run(status=1 if errors == "raise" else 0, errors=errors)
-    assert "106.tar" in project.errors and ("JobFailed" in project.errors) == (errors == "raise")
+    assert "106.tar" in project.errors and "[shard-missed]" in project.errors
+    assert ("JobFailed" in project.errors) == (errors == "raise")
     del project.shards["106.tar"]
     project.check_table()
 
