@@ -149,10 +149,14 @@ func poll(ts *testscript.TestScript, what string, done func() bool) {
 	}
 }
 
-// cmdWaitFile is `waitfile FILE`.
+// cmdWaitFile is `waitfile PATTERN`: until a file matches.
 func cmdWaitFile(ts *testscript.TestScript, _ bool, args []string) {
 	path := ts.MkAbs(args[0])
-	poll(ts, args[0], func() bool { _, err := os.Stat(path); return err == nil })
+	poll(ts, args[0], func() bool {
+		matches, err := filepath.Glob(path)
+		ts.Check(err)
+		return len(matches) > 0
+	})
 }
 
 // cmdWaitLine is `waitline FILE TEXT`: until the file has the text.
