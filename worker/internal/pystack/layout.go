@@ -28,6 +28,7 @@ var layouts = map[uint64]layout{
 	12: {40, 72, 8, []uint64{56, 0}, 8, 0, 56, 70, 112, 120, 136, 68, 192},
 	13: {40, 72, 168, []uint64{184}, 232, 240, 248, 264, 280, 288, 304, 312, 344},
 	14: {40, 72, 192, []uint64{208}, 256, 264, 272, 288, 320, 328, 344, 352, 384},
+	15: {40, 72, 192, []uint64{208}, 320, 328, 336, 352, 384, 392, 408, 416, 448},
 }
 
 const (
@@ -36,7 +37,7 @@ const (
 	freeThreadedFlag = 16
 )
 
-var errUnknownPython = errors.New("only the stacks of CPython 3.8 to 3.14 with the GIL can be read")
+var errUnknownPython = errors.New("only the stacks of CPython 3.8 to 3.15 with the GIL can be read")
 
 // findMinorVersion tells versions before 3.11 by a function that each has added.
 func findMinorVersion(symbols *symbolTable) uint64 {
