@@ -42,7 +42,7 @@ var libraryVariables = []struct {
 }
 
 var (
-	importRE = lazyregexp.New(`(?:^\W*|[;'"]\s*)(?:from\s+(\w+)|import\s+([\w., ]+))`)
+	importRE = lazyregexp.New(`(?:^\W*|[;'"]\s*)(?:lazy\s+)?(?:from\s+(\w+)|import\s+([\w., ]+))`)
 	// buildVariableRE matches what images of libraries set to describe themselves, and the variables of Terraform.
 	buildVariableRE = lazyregexp.New(`_(VERSION|BUILD_NUMBER|ARCH_LIST)$|^TF_(VAR|CLI|TOKEN|PLUGIN)_`)
 	// launchVariableRE matches what Volley or a launcher sets for tasks.

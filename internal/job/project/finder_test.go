@@ -77,6 +77,7 @@ func TestPython(t *testing.T) {
 		},
 		"star of a package": {files: "-- t.py --\nfrom a import *\n-- a/__init__.py --\n__all__ = ['b', \"c\"]\n-- a/b.py --\n-- a/c.py --\n-- a/d.py --", command: "python t.py", want: "a/__init__.py a/b.py a/c.py"},
 		"where it stands":   {files: "-- t.py --\ndef f():\n\tif 1: import a; import b\n\ttry:\n\t\timport c\n\texcept ImportError: from d import x\nx = 'import e'; '''\nimport e\n''' # import e\nimport \\\n  g\n-- a.py --\n-- b.py --\n-- c.py --\n-- d.py --\n-- e.py --\n-- g.py --", command: "python t.py", want: "a.py b.py c.py d.py g.py"},
+		"lazy":              {files: "-- t.py --\nlazy import a\nlazy from b import c\nlazy = 1\n-- a.py --\n-- b/c.py --\n-- d.py --", command: "python t.py", want: "a.py b/c.py"},
 		"type checkers":     {files: "-- t.py --\nfrom typing import TYPE_CHECKING\nif TYPE_CHECKING:\n  import a\n  from b import c\nelse:\n  import d\nimport typing as t\nif t.TYPE_CHECKING: import e\nimport f\n-- a.py --\n-- b.py --\n-- d.py --\n-- e.py --\n-- f.py --", command: "python t.py", want: "d.py f.py"},
 		"by name":           {files: "-- t.py --\nimport importlib\nimportlib.import_module('a.b')\n__import__(\"c\")\nx = 'd'\nimportlib.import_module(x)\n-- a/b.py --\n-- c.py --\n-- d.py --\n-- e.py --", command: "python t.py", want: "a/b.py c.py d.py"},
 		"by a part of the name": {

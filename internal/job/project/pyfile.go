@@ -76,12 +76,19 @@ func parsePython(path string, src []byte) *pyFile {
 			f.importNames(i + 1)
 		case t.isName("from"):
 			f.importFrom(i + 1)
+		case t.isName("lazy") && f.at(i+1).isName("import"):
+			f.importNames(i + 2)
+		case t.isName("lazy") && f.at(i+1).isName("from"):
+			f.importFrom(i + 2)
 		case t.kind == pyName:
 			f.assignment(i)
 		}
 		for n := known; n < len(f.imports); n++ {
 			f.imports[n].isUnconditional, f.imports[n].isGuarded = t.indent == 0 && !f.at(i-1).is(":"), try >= 0
 			f.imports[n].isInMain = branch < 0
+			if t.isName("lazy") { // it runs only if its name is used
+				f.imports[n].isUnconditional, f.imports[n].isInMain = false, false
+			}
 		}
 	}
 	return f

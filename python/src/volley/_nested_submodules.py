@@ -15,7 +15,7 @@ from typing import Any
 
 def add_nested_submodules(function: FunctionType, slots: dict[str, Any]) -> None:
     """`slots` is the state that cloudpickle has made for the function."""
-    names = _list_names(function.__code__)
+    names = list_names(function.__code__)
     if names.issubset(function.__code__.co_names):
         return
     values = list(slots["__globals__"].values())
@@ -27,8 +27,9 @@ def add_nested_submodules(function: FunctionType, slots: dict[str, Any]) -> None
         sent += [module for module in _find_submodules(package.__name__, sorted(names)) if module not in sent]
 
 
-def _list_names(code: CodeType) -> set[str]:
-    return set(code.co_names).union(*(_list_names(inner) for inner in code.co_consts if isinstance(inner, CodeType)))
+def list_names(code: CodeType) -> set[str]:
+    """Return the globals and attributes that some code or the code in it uses."""
+    return set(code.co_names).union(*(list_names(inner) for inner in code.co_consts if isinstance(inner, CodeType)))
 
 
 def _find_submodules(package: str, names: list[str]) -> Iterator[ModuleType]:

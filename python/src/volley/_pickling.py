@@ -23,6 +23,7 @@ from typing import Any, ClassVar
 import cloudpickle
 
 from ._errors import VolleyError
+from ._lazy_imports import resolve_lazy_imports
 from ._moved_names import CURRENT_MODULES
 from ._nested_submodules import add_nested_submodules
 from ._project_paths import PathId, from_path_id, to_path_id
@@ -103,6 +104,9 @@ class Pickler(cloudpickle.Pickler):  # type: ignore[misc]
         stable = reduce_stably(value)
         reduced = super().reducer_override(value) if stable is NotImplemented else stable
         if isinstance(value, FunctionType) and reduced is not NotImplemented:
+            has_imported = resolve_lazy_imports(value, reduced[2][1]["__globals__"])
+            if has_imported:
+                reduced = super().reducer_override(value)
             add_nested_submodules(value, reduced[2][1])
         return reduced
 

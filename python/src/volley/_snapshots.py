@@ -18,6 +18,8 @@ from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import FrameType, FunctionType, ModuleType
 from typing import Any
 
+from ._lazy_imports import is_resolved_from
+
 # A module's name, then attributes and keys. A final ... stands for all members of a list or set.
 Place = tuple[Any, ...]
 
@@ -164,7 +166,7 @@ def find_changes(module: str, is_quick: bool = True) -> Iterator[tuple[Place, An
                 old = before.get(key, Absent)
                 is_same = value is old or (type(value) is type(old) and type(old) in SCALARS and value == old)
                 is_incidental = (type(value) is ModuleType and old is Absent) or (str(key)[:2] == "__" and type(value) is not FunctionType)
-                if not is_same and not is_incidental:
+                if not is_same and not is_incidental and not is_resolved_from(old, value):
                     yield (*place, key), value
 
 
