@@ -167,6 +167,8 @@ class Model:
         (functools.partial(Model, device="cpu"), [1], None, "class-never-called"),
         (Model, ["a"], 32, "function-expects-batches"),
         (lambda x: [len(one) for one in x], ["a"], 32, "batch=32"),
+        (lambda x: sum(len(one) for one in x), ["a"], 32, "batch=32"),
+        (lambda x: x(), ["a"], 32, None),
         (Model, [["a"]], 32, None),
         (lambda address: address, {"a": 1}, 32, None),
         (functools.partial(int, base=2), ["1"], 32, None),

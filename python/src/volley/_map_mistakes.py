@@ -6,13 +6,15 @@ from __future__ import annotations
 import dis
 import functools
 import inspect
-import itertools
 import re
 from collections.abc import Mapping
 from typing import Any
 
 from ._warnings import current_log
 from ._worker import is_async, is_callable_class
+
+# Since Python 3.15 these come between the load of what a comprehension loops over and its GET_ITER.
+_COMPREHENSION_SETUP = ("LOAD_FAST_AND_CLEAR", "MAKE_CELL", "SWAP", "BUILD_LIST", "BUILD_SET", "BUILD_MAP")
 
 
 def refuse_table(items: object) -> None:
@@ -47,6 +49,14 @@ def _seems_to_want_batches(function: Any, items: object) -> bool:
         name = list(inspect.signature(function).parameters)[1 if is_class else 0]
     except (TypeError, ValueError, IndexError):
         return False
-    steps = dis.get_instructions(function) if hasattr(function, "__code__") else ()
-    is_looped_over = any(first.argval == name and second.opname == "GET_ITER" for first, second in itertools.pairwise(steps))
+    is_looped_over = hasattr(function, "__code__") and _loops_over(function, name)
     return is_looped_over or bool(re.fullmatch(r".*batch.*|(?!args|params|options|settings|seconds).*[^siu]s", name))
+
+
+def _loops_over(function: Any, name: str) -> bool:
+    steps = [step for step in dis.get_instructions(function) if step.opname not in _COMPREHENSION_SETUP]
+    for before, load, use in zip(steps, steps[1:], steps[2:], strict=False):
+        is_given_to_generator = before.opname in ("MAKE_FUNCTION", "SET_FUNCTION_ATTRIBUTE") and (use.opname, use.arg) == ("CALL", 0)
+        if load.argval == name and (use.opname == "GET_ITER" or is_given_to_generator):
+            return True
+    return False
