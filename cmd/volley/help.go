@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/volley-batch/volley/cmd/internal/shorthelp"
 	"github.com/volley-batch/volley/internal/job/jobfile"
@@ -60,8 +61,23 @@ func addShortHelp(a *app, root *cobra.Command) {
 			fmt.Fprint(cmd.OutOrStdout(), shorthelp.Format(cmd, a.outStyle()))
 			return
 		}
+		hideSwitchValues(cmd)
 		printWhole(cmd, args)
 	})
+}
+
+// plainSwitch hides the method by which pflag knows a boolean value.
+type plainSwitch struct{ pflag.Value }
+
+// hideSwitchValues keeps "[=true|false]" out of a command's help.
+func hideSwitchValues(cmd *cobra.Command) {
+	for _, flags := range []*pflag.FlagSet{cmd.LocalFlags(), cmd.InheritedFlags()} {
+		flags.VisitAll(func(f *pflag.Flag) {
+			if f.Value.Type() == "bool" {
+				f.Value = plainSwitch{f.Value}
+			}
+		})
+	}
 }
 
 // fixCompletionErrors makes an unknown shell a usage error; cobra prints help with status 0.

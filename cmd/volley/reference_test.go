@@ -46,6 +46,7 @@ func TestCommandsPage(t *testing.T) {
 func commandReference(root *cobra.Command) string {
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
+	hideSwitchValues(root)
 	var index, sections strings.Builder
 	for _, group := range append(root.Groups(), &cobra.Group{Title: "Other:"}) {
 		fmt.Fprintf(&index, "\n| %s | |\n|---|---|\n", strings.TrimSuffix(group.Title, ":"))
@@ -63,6 +64,7 @@ func commandReference(root *cobra.Command) string {
 // writeCommandSection writes the help of a command and of its subcommands, without the exit statuses
 // and global flags that each help repeats. Help is laid out for a terminal, so it stays preformatted.
 func writeCommandSection(w io.Writer, c *cobra.Command, heading string) {
+	hideSwitchValues(c)
 	description, _, _ := strings.Cut(c.Long, "\nEXIT STATUS\n")
 	parts := []string{c.Parent().CommandPath() + " " + c.Use, strings.TrimSpace(description)}
 	if len(c.Aliases) > 0 {

@@ -120,20 +120,28 @@ func columnValue[T int64 | uint32 | uint64](column []T, n int) T {
 	return 0
 }
 
+func checkIndexSet(set []uint64) error {
+	if len(set)%2 != 0 {
+		return fmt.Errorf("a set of indexes has %d numbers, they come in pairs", len(set))
+	}
+	for r := range runsOf(set) {
+		if err := checkRun(r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func checkColumns(lr *volleyv1.LeaseReport) error {
 	var total uint64
-	sets := [][]uint64{lr.GetFinished(), lr.GetStarted(), lr.GetReturned(), lr.GetPreempted(), lr.GetSaved()}
-	for _, p := range lr.GetPostponed() {
-		sets = append(sets, p.GetRuns())
-	}
-	for _, set := range sets {
-		if len(set)%2 != 0 {
-			return fmt.Errorf("a set of indexes has %d numbers, they come in pairs", len(set))
+	for _, set := range [][]uint64{lr.GetFinished(), lr.GetStarted(), lr.GetReturned(), lr.GetPreempted(), lr.GetSaved()} {
+		if err := checkIndexSet(set); err != nil {
+			return err
 		}
-		for r := range runsOf(set) {
-			if err := checkRun(r); err != nil {
-				return err
-			}
+	}
+	for _, p := range lr.GetPostponed() {
+		if err := checkIndexSet(p.GetRuns()); err != nil {
+			return err
 		}
 	}
 	for r := range runsOf(lr.GetFinished()) {

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"io"
 	"net/http"
 	"net/url"
@@ -88,20 +89,19 @@ func rewriteBodyLinks(resp *http.Response, rewrite linkRewriter) {
 // rewriteJSONPage returns what it has read of body with other links; nil: it has none. It waits only for an object
 // at the beginning, so streams go on.
 func rewriteJSONPage(body io.Reader, rewrite linkRewriter) io.Reader {
-	decoder := json.NewDecoder(io.LimitReader(body, maxPageBytes))
-	var first [1]byte
-	var page json.RawMessage
-	if decoder.More() { // skips white space
-		_, _ = decoder.Buffered().Read(first[:])
+	decoder := jsontext.NewDecoder(io.LimitReader(body, maxPageBytes), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	if decoder.PeekKind() != '{' {
+		return nil
 	}
-	if first[0] != '{' || decoder.Decode(&page) != nil {
+	page, err := decoder.ReadValue()
+	if err != nil {
 		return nil
 	}
 	replacements := listLinkReplacements(page, "", maxLinkDepth, rewrite)
 	if len(replacements) == 0 {
 		return nil
 	}
-	return io.MultiReader(strings.NewReader(strings.NewReplacer(replacements...).Replace(string(page))), decoder.Buffered())
+	return io.MultiReader(strings.NewReader(strings.NewReplacer(replacements...).Replace(string(page))), bytes.NewReader(decoder.UnreadBuffer()))
 }
 
 // listLinkReplacements returns pairs of old and new JSON strings for the absolute links to the next page in the value

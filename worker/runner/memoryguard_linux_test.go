@@ -97,12 +97,12 @@ func TestMemoryOfOrphansCounts(t *testing.T) {
 func TestSampleCountsWhatIsHeld(t *testing.T) {
 	t.Parallel()
 	const program = `
-import mmap, os, sys, threading, time
+import ctypes, mmap, os, sys, threading, time
 with open(sys.argv[1], 'w+b') as f:
     f.truncate(700 << 20)
     weights = mmap.mmap(f.fileno(), 0, flags=mmap.MAP_PRIVATE)
 weights[0]
-on_tmpfs = os.memfd_create('weights')
+on_tmpfs = ctypes.CDLL(None).memfd_create(b'weights', 0)  # conda's Python lacks os.memfd_create
 os.write(on_tmpfs, b'x' * (60 << 20))
 read_only = mmap.mmap(on_tmpfs, 0, prot=mmap.PROT_READ)
 read_only.find(b'y', 0)

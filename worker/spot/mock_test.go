@@ -23,7 +23,7 @@ func TestMock(t *testing.T) {
 	t.Parallel()
 	mock := filepath.Join(t.TempDir(), "ec2-metadata-mock")
 	// As in buildtest.Build, `go run` keeps the linked program in Go's cache.
-	build := exec.CommandContext(t.Context(), "go", "run", "-exec=cp", "github.com/aws/amazon-ec2-metadata-mock/cmd", mock)
+	build := exec.CommandContext(t.Context(), "go", "run", "-exec=cp", "github.com/aws/amazon-ec2-metadata-mock/cmd/ec2-metadata-mock", mock)
 	build.Dir = filepath.Join("..", "..", "internal", "tools", "metadatamock")
 	build.Env = append(envtest.ShellEnviron(), "CGO_ENABLED=0") // also under the race detector, so that it is compiled once
 	if out, err := build.CombinedOutput(); err != nil {

@@ -1,6 +1,6 @@
 module github.com/volley-batch/volley/bench/limits/gubernator
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/mailgun/gubernator/v2/cmd/gubernator
 

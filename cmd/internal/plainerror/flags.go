@@ -3,11 +3,13 @@
 package plainerror
 
 import (
+	"cmp"
 	"encoding/csv"
 	"errors"
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 )
@@ -18,8 +20,31 @@ var wantsByParser = map[string]string{
 	"ParseFloat": "a number, such as 2 or 0.5", "ParseBool": "true or false, or the flag alone",
 }
 
+// findParseError parses a value again if pflag has replaced the parser's error, which tells too large a number from none.
+func findParseError(e *pflag.InvalidValueError) (err error) {
+	if !strings.HasPrefix(e.Unwrap().Error(), "must be ") {
+		return e.Unwrap()
+	}
+	typeName := e.GetFlag().Value.Type()
+	kind := strings.TrimRight(typeName, "0123456789")
+	bits, _ := strconv.Atoi(typeName[len(kind):]) // 0 is the size of an int
+	switch kind {
+	case "bool":
+		_, err = strconv.ParseBool(e.GetValue())
+	case "duration":
+		_, err = time.ParseDuration(e.GetValue())
+	case "float":
+		_, err = strconv.ParseFloat(e.GetValue(), bits)
+	case "int":
+		_, err = strconv.ParseInt(e.GetValue(), 0, bits)
+	case "uint":
+		_, err = strconv.ParseUint(e.GetValue(), 0, bits)
+	}
+	return cmp.Or(err, e.Unwrap())
+}
+
 func explainFlagValue(e *pflag.InvalidValueError) string {
-	cause := e.Unwrap()
+	cause := findParseError(e)
 	number, isNumber := errors.AsType[*strconv.NumError](cause)
 	_, isList := errors.AsType[*csv.ParseError](cause)
 	switch {

@@ -34,7 +34,7 @@ type levels struct {
 
 // parquetEncoder takes rows apart into the values of the file's leaf columns.
 type parquetEncoder struct {
-	w     *parquet.GenericWriter[any]
+	w     *parquet.Writer
 	types []*parquetType
 	names []string
 	// err is about a value of the current row that its declared type does not hold.
@@ -68,12 +68,13 @@ func newParquet(w io.Writer, cols []*column) (*parquetEncoder, error) {
 	}
 	// Not all readers take the default, DELTA_LENGTH_BYTE_ARRAY, and pyarrow reads no categories from it.
 	options = append(options, parquet.DefaultEncodingFor(parquet.ByteArray, &parquet.Plain))
-	e.w = parquet.NewGenericWriter[any](w, options...)
+	// The time and memory of NewGenericWriter double with each level of nested lists (parquet-go 0.34).
+	e.w = parquet.NewWriter(w, options...)
 	return e, addArrowSchema(e.w, cols)
 }
 
 // addArrowSchema notes in the footer the types that Parquet lacks, if a column has one.
-func addArrowSchema(w *parquet.GenericWriter[any], cols []*column) error {
+func addArrowSchema(w *parquet.Writer, cols []*column) error {
 	types := map[string]string{}
 	for _, c := range cols {
 		if c.arrowType != "" {
@@ -84,7 +85,7 @@ func addArrowSchema(w *parquet.GenericWriter[any], cols []*column) error {
 		return nil
 	}
 	var empty bytes.Buffer // the library shows the elements of a schema only in a file
-	if err := parquet.NewGenericWriter[any](&empty, w.Schema()).Close(); err != nil {
+	if err := parquet.NewWriter(&empty, w.Schema()).Close(); err != nil {
 		return err
 	}
 	file, err := parquet.OpenFile(bytes.NewReader(empty.Bytes()), int64(empty.Len()))

@@ -13,9 +13,9 @@ import (
 
 var jsonRules = []rule{
 	{`unexpected end`, "the text ends too early", "close each quote and bracket"},
-	{`'\\n' in string literal|'\\r' in string literal`, "a quote is not closed", "add the closing quote"},
-	{`in string literal`, "a tab or a control character inside quotes", `write \t for a tab`},
+	{`'\\[nr]' in string`, "a quote is not closed", "add the closing quote"},
 	{`escape`, "a backslash begins no escape", "double it"},
+	{`in string`, "a tab or a control character inside quotes", `write \t for a tab`},
 	{`'\\''`, "text in single quotes", "JSON has only double quotes"},
 	{`'[#/]'`, "a comment, or text without quotes", "remove it, or put it in double quotes"},
 	{`'([\]},])' looking for beginning`, "nothing stands before a `$1`", "remove the last comma, or add the value"},
@@ -39,8 +39,8 @@ func ExplainJSON(text string, err error) *Error {
 	if strings.TrimSpace(text) == "" {
 		return &Error{Problem: "it is empty"}
 	}
-	offset := min(max(int(syntax.Offset)-1, 0), len(text))
-	line := 1 + strings.Count(text[:offset], "\n")
-	refused, _ := utf8.DecodeRuneInString(text[offset:])
+	end := min(int(syntax.Offset), len(text))
+	refused, size := utf8.DecodeLastRuneInString(text[:end])
+	line := 1 + strings.Count(text[:end-size], "\n")
 	return cmp.Or(explainLookalike(line, refused), applyRules(jsonRules, line, syntax.Error()))
 }

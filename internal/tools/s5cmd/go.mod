@@ -2,7 +2,7 @@
 // dependencies are old, and nobody else needs it.
 module github.com/volley-batch/volley/internal/tools/s5cmd
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/peak/s5cmd/v2
 

@@ -30,7 +30,7 @@ func buildMock(t *testing.T) string {
 	t.Helper()
 	mock := filepath.Join(t.TempDir(), "ec2-metadata-mock")
 	// As in buildtest.Build, `go run` keeps the linked program in Go's cache.
-	build := exec.CommandContext(t.Context(), "go", "run", "-exec=cp", "github.com/aws/amazon-ec2-metadata-mock/cmd", mock)
+	build := exec.CommandContext(t.Context(), "go", "run", "-exec=cp", "github.com/aws/amazon-ec2-metadata-mock/cmd/ec2-metadata-mock", mock)
 	build.Dir = filepath.Join("..", "..", "..", "internal", "tools", "metadatamock")
 	build.Env = envtest.ShellEnviron()
 	if out, err := build.CombinedOutput(); err != nil {

@@ -37,6 +37,9 @@ func newRetryer() aws.Retryer {
 			if isThrottled(err) {
 				return aws.FalseTernary // see repeatWhileThrottled
 			}
+			if ErrorCode(err) == "ExpiredToken" {
+				return aws.FalseTernary // the same credentials would be refused again, and callers renew them
+			}
 			return others.IsErrorRetryable(err)
 		}), retry.RetryableErrorCode{Codes: map[string]struct{}{"ConditionalRequestConflict": {}, "OperationAborted": {}}}}
 	})
