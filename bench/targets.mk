@@ -70,8 +70,10 @@ bench-sbatch: deps ## Time an array of 1,000 scripts and 200 calls of sbatch bes
 # Each target has an environment of its own, since its size is part of what is measured.
 BENCH_PYTHON = .bench/venvs/$@/bin/python
 
-# bench-packages installs packages ($1) into the target's environment.
-bench-packages = { [ -x .bench/venvs/$@/bin/pip ] || python3 -m venv .bench/venvs/$@; } && .bench/venvs/$@/bin/pip install --quiet $(1)
+# bench-packages installs packages ($1) into the target's environment. Its Python is that of bench/.python-version,
+# since Ray has no build for a newer one.
+bench-packages = { [ -x .bench/venvs/$@/bin/pip ] || (cd bench && python$$(cat .python-version) -m venv ../.bench/venvs/$@); } && \
+	.bench/venvs/$@/bin/pip install --quiet $(1)
 
 .PHONY: bench-project
 bench-project: build ## CPU time for a project's files, environment, history and outputs (PROJECT='--only first step --rounds 3')
@@ -85,10 +87,10 @@ bench-search: build ## Compare the sampler tpe with Optuna's on test functions (
 
 .PHONY: bench-warm
 bench-warm: build ## Compare warm programs with multiprocessing.Pool and Dask, in records a second
-	@$(call bench-packages,'dask[distributed]==2026.8.0')
+	@$(call bench-packages,'dask[distributed]==2027.1.0')
 	$(BENCH_PYTHON) -B bench/warm/compare.py $(WARM)
 
-BATCH_PACKAGES = cloudpickle==3.1.3 daft==0.7.26 numpy==2.4.6 pandas==3.1.2 psutil==7.2.2 pyarrow==25.0.1 'ray[data]==2.61.0'
+BATCH_PACKAGES = cloudpickle==3.1.3 daft==0.7.26 numpy==2.6.0 pandas==3.1.2 psutil==7.2.2 pyarrow==27.0.0 'ray[data]==2.61.0'
 
 .PHONY: bench-batches
 bench-batches: build ## Time volley.map_batches beside a process pool, Daft and Ray Data (Linux; BATCHES='rows --kind masks', gpu, plan)
@@ -102,18 +104,18 @@ bench-sources: $(if $(VOLLEY_BINARY),,build) ## Measure volley.map_batches on la
 
 .PHONY: bench-functions
 bench-functions: build ## Time volley.map with a slow model beside Pool, joblib, Dask and Ray (FUNCTIONS='--items 1000 --rounds 1')
-	@$(call bench-packages,cloudpickle==3.1.3 'dask[distributed]==2026.8.0' joblib==1.6.0 ray==2.61.0)
+	@$(call bench-packages,cloudpickle==3.1.3 'dask[distributed]==2027.1.0' joblib==1.6.0 ray==2.61.0)
 	@$(BENCH_PYTHON) -m compileall -q python/src
 	PYTHONPATH='$(CURDIR)/python/src' $(BENCH_PYTHON) -B bench/functions/map_times.py $(FUNCTIONS)
 
 .PHONY: bench-trials
 bench-trials: build ## Time a sweep of short scikit-learn trials with volley.sweep and with joblib (TRIALS='--rounds 5')
-	@$(call bench-packages,cloudpickle==3.1.3 joblib==1.6.0 scikit-learn==1.9.1)
+	@$(call bench-packages,cloudpickle==3.1.3 joblib==1.6.0 scikit-learn==1.10.0)
 	PYTHONPATH='$(CURDIR)/python/src' $(BENCH_PYTHON) bench/functions/short_trials.py $(TRIALS)
 
 .PHONY: bench-pools
 bench-pools: build deps ## Time to the first result from an empty pool by SSH and Slurm, beside Dask-jobqueue (root; POOLS='--rounds 3')
-	@$(call bench-packages,'dask[distributed]==2026.8.0' dask-jobqueue==0.9.0)
+	@$(call bench-packages,'dask[distributed]==2027.1.0' dask-jobqueue==0.9.0)
 	$(BENCH_PYTHON) -B bench/pools/first_result.py $(POOLS)
 
 .PHONY: bench-send
@@ -123,7 +125,7 @@ bench-send: build deps ## Send 2 GiB to an SSH host, and run again after an edit
 
 .PHONY: bench-tables
 bench-tables: build ## Write embeddings to Parquet on a local S3 server while a map runs, beside Dask (TABLES='--layers 0')
-	@$(call bench-packages,'dask[distributed]==2026.8.0' numpy==2.4.6 pyarrow==27.0.0)
+	@$(call bench-packages,'dask[distributed]==2027.1.0' numpy==2.6.0 pyarrow==27.0.0)
 	$(BENCH_PYTHON) -B bench/tables/embeddings.py $(TABLES)
 
 .PHONY: bench-limits

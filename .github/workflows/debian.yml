@@ -14,7 +14,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     container:
-      image: golang:1.26-bookworm
+      image: python:3.15-bookworm
       # The tests make namespaces and cgroups, and leave orphans that an init must reap.
       options: --privileged --init
     env:
@@ -23,5 +23,6 @@ jobs:
       - uses: actions/checkout@v5
         with: {persist-credentials: false, fetch-depth: 0} # the tests build the last release
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - run: apt-get update -qq && apt-get install -y -qq python3-pip python3-venv
+      - uses: actions/setup-go@v6
+        with: {go-version-file: go.mod}
       - run: make -k ${{ inputs.targets }}
