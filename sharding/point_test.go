@@ -123,3 +123,11 @@ func TestCompareNumbers(t *testing.T) {
 		}
 	}
 }
+
+func TestInvalidByteIsEscapedInJSON(t *testing.T) {
+	t.Parallel()
+	const want = `"é\ufffd\ufffd\u003c` + "\ufffd" + `\ufffd"`
+	if got := string(StringValue("é\xe9\xff<\ufffd\xc3").AppendJSON(nil)); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

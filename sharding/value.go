@@ -8,6 +8,7 @@ import (
 	"math"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -199,14 +200,29 @@ func (v Value) appendWritten(dst []byte) []byte {
 	return v.AppendJSON(dst)
 }
 
+// appendEscapedString writes the escape \ufffd for each byte that is not UTF-8, as encoding/json did before Go 1.27.
+// Workers tell such a byte from a real U+FFFD by that.
+func appendEscapedString(dst []byte, s string) []byte {
+	dst = append(dst, '"')
+	start := 0
+	for i, r := range s {
+		if r == utf8.RuneError && !strings.HasPrefix(s[i:], "\ufffd") {
+			dst = append(appendWithoutQuotes(dst, s[start:i]), `\ufffd`...)
+			start = i + 1
+		}
+	}
+	return append(appendWithoutQuotes(dst, s[start:]), '"')
+}
+
+func appendWithoutQuotes(dst []byte, s string) []byte {
+	quoted, _ := json.Marshal(s) // a string cannot fail
+	return append(dst, quoted[1:len(quoted)-1]...)
+}
+
 func appendJSONString(dst []byte, s string) []byte {
 	for i := range len(s) {
 		if c := s[i]; c < 0x20 || c == '"' || c == '\\' || c >= 0x7f || c == '<' || c == '>' || c == '&' {
-			b, err := json.Marshal(s)
-			if err != nil { // cannot happen: strings always marshal
-				panic("sharding: marshal a string: " + err.Error())
-			}
-			return append(dst, b...)
+			return appendEscapedString(dst, s)
 		}
 	}
 	dst = append(dst, '"')
