@@ -18,6 +18,12 @@ function isDirect(host, port) {
   return isProxy || directHosts.some((entry) => `.${host}`.endsWith(`.${entry}`) || entry === `${host}:${port}`);
 }
 
+// Node 26 refuses a socket with unread bytes, even if they are those of its handshake.
+function awaitHandshake(socket, done) {
+  if (!socket.encrypted) return done(null, socket);
+  socket.once("error", done).once("secureConnect", () => done(null, socket.off("error", done)));
+}
+
 // Calls done(error, socket), with the socket that wrap makes of the tunnel.
 function openTunnel(host, port, wrap, done) {
   const path = net.isIPv6(host) ? `[${host}]:${port}` : `${host}:${port}`;
@@ -26,7 +32,7 @@ function openTunnel(host, port, wrap, done) {
   const request = http.request({ method: "CONNECT", path, headers, createConnection: () => net.connect(proxy.port, proxy.hostname) });
   request.once("error", done);
   request.once("connect", (response, socket) => {
-    if (response.statusCode === 200) return done(null, wrap(socket.setNoDelay()));
+    if (response.statusCode === 200) return awaitHandshake(wrap(socket.setNoDelay()), done);
     socket.destroy();
     done(new Error(`volley: no connection to ${path}: ${response.statusMessage}`));
   });
