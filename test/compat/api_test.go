@@ -47,7 +47,13 @@ func TestGoAPI(t *testing.T) {
 		for release, patterns := range guardedPackages {
 			t.Run(release, func(t *testing.T) {
 				// With NeedDeps the types come from the sources, and the release is not compiled.
-				writeAPI(t, release, loadImportable(t, *checkout, packages.NeedDeps, patterns...))
+				source := loadImportable(t, *checkout, packages.NeedDeps, patterns...)
+				writeAPI(t, release, source)
+				stored := readAPI(t, release)
+				report := apidiff.ModuleChanges(&apidiff.Module{Path: module, Packages: stored}, &apidiff.Module{Path: module, Packages: source})
+				if len(report.Changes) > 0 {
+					t.Errorf("the stored API differs from the source:\n%v", report)
+				}
 			})
 		}
 		return
@@ -199,7 +205,7 @@ type onlyImport struct{ imported *types.Package }
 
 func (i onlyImport) Import(string) (*types.Package, error) { return i.imported, nil }
 
-// loadImportable returns the types of the packages that match, without internal ones and programs.
+// loadImportable returns the types of the packages that match, without internal ones, programs and those that export nothing.
 func loadImportable(t *testing.T, dir string, mode packages.LoadMode, patterns ...string) []*types.Package {
 	t.Helper()
 	loaded, err := packages.Load(&packages.Config{
@@ -224,7 +230,9 @@ func loadImportable(t *testing.T, dir string, mode packages.LoadMode, patterns .
 		if _, err := os.ReadDir(p.Dir); err != nil {
 			t.Fatal(err)
 		}
-		importable = append(importable, p.Types)
+		if slices.ContainsFunc(p.Types.Scope().Names(), token.IsExported) {
+			importable = append(importable, p.Types)
+		}
 	}
 	return importable
 }
@@ -241,7 +249,12 @@ func readAPI(t *testing.T, release string) []*types.Package {
 	if err != nil {
 		t.Fatal(err)
 	}
-	released, err := gcexportdata.ReadBundle(r, token.NewFileSet(), map[string]*types.Package{})
+	imports := map[string]*types.Package{}
+	bundle, err := gcexportdata.Read(r, token.NewFileSet(), imports, bundlePath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	released, err := fromBundle(bundle, imports)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -256,7 +269,7 @@ func writeAPI(t *testing.T, release string, released []*types.Package) {
 		t.Fatal(err)
 	}
 	// An empty file set leaves out the paths and lines of the sources.
-	if err := gcexportdata.WriteBundle(w, token.NewFileSet(), released); err != nil {
+	if err := gcexportdata.Write(w, token.NewFileSet(), toBundle(released)); err != nil {
 		t.Fatal(err)
 	}
 	if err := w.Close(); err != nil {
