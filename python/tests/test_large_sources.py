@@ -469,12 +469,14 @@ def test_work_begins_during_the_listing_and_survives_a_kill(project):
     script.communicate()
     wait_until(lambda: not is_anybody_in(Path.cwd()))
     may_end.set()
-    kept = set(pd.read_parquet("output")["file"])
+    at_kill = set(pd.read_parquet("output")["file"])
+    computed = set(project.list_calls())
 
     project.bucket.before_listing = lambda key: key > "z/19" and 400
-    project.run("s3://photos/", status=1, columns=["file"])
+    assert not project.run("s3://photos/", status=1, columns=["file"])
     assert "the listing broke" in project.errors
-    assert set(pd.read_parquet("output")["file"]) == kept
+    kept = set(pd.read_parquet("output")["file"])
+    assert at_kill <= kept <= computed  # the parts of tasks that ended just before the kill may have arrived since
 
     project.bucket.before_listing = lambda key: None
     project.bucket.put(names[0], b"changed")
