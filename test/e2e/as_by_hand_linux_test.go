@@ -33,8 +33,9 @@ func TestEditionIsAsByHand(t *testing.T) {
 	lab := hoststest.New(t)
 	lab.AddHost("gpu1").Run("echo 'export GREETING=hello' >> .bashrc")
 	addHostWithMatplotlib(t, lab, "plotter")
-	env := []string{"GREETING=hello"} // on the host, the login has it
-	for _, file := range archives {   // in turn, since each worker takes the whole host
+	env := append([]string{"GREETING=hello"}, lab.DebianEnv...) // on the host, the login has it
+
+	for _, file := range archives { // in turn, since each worker takes the whole host
 		name := strings.TrimSuffix(filepath.Base(file), ".txt")
 		host := "gpu1"
 		if name == "plot" {
@@ -53,7 +54,7 @@ func TestEditionIsAsByHand(t *testing.T) {
 				t.Fatal("the program changes nothing by hand")
 			}
 			checkRunGivesFiles(newGitProject(t, archive, env), want)
-			checkRunGivesFiles(newGitProject(t, archive, lab.Env), want, "--on", "ssh:"+host+" --worker-arg=--notices=none")
+			checkRunGivesFiles(newGitProject(t, archive, lab.DebianEnv), want, "--on", "ssh:"+host+" --worker-arg=--notices=none")
 		})
 	}
 }

@@ -79,8 +79,8 @@ func TestMapOnHostsIsAsOnThisMachine(t *testing.T) {
 			t.Parallel()
 			lab := hoststest.New(t)
 			lab.AddHost("gpu1")
-			here := newGitProject(t, txtar.Parse([]byte(mapProject)), nil)
-			there := newGitProject(t, txtar.Parse([]byte(mapProject)), lab.Env)
+			here := newGitProject(t, txtar.Parse([]byte(mapProject)), lab.DebianEnv)
+			there := newGitProject(t, txtar.Parse([]byte(mapProject)), lab.DebianEnv)
 			outside := folder{t: t, dir: t.TempDir()}
 			outside.write("far.txt", "far\n")
 			for _, line := range lines {

@@ -94,6 +94,9 @@ func (c *collector) addLibraries() {
 	for word := range strings.FieldsSeq(string(out)) {
 		if strings.HasPrefix(word, "/") && !strings.HasSuffix(word, ":") {
 			c.addFile(word, word)
+			if !strings.HasPrefix(word, "/lib") && !strings.HasPrefix(word, "/usr/lib") { // the image has no ld.so.cache to find it
+				c.addFile(word, "/usr/lib/"+filepath.Base(word))
+			}
 		}
 	}
 }

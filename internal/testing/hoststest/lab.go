@@ -24,6 +24,8 @@ type Lab struct {
 	Dir string
 	// Env puts an `ssh` on the PATH that knows the hosts. All other names refuse connections.
 	Env []string
+	// DebianEnv is Env with only Debian's programs, so that this machine has the same Python and compiler as the hosts.
+	DebianEnv []string
 	// SSHConfig is an empty file that stands for ~/.ssh/config. Its settings win.
 	SSHConfig string
 
@@ -58,6 +60,7 @@ func New(t testing.TB) *Lab {
 		envtest.Missing(t, greeting.Missing)
 	}
 	l.Dir, l.Env, l.SSHConfig = greeting.Dir, []string{"PATH=" + greeting.Path}, greeting.Dir+"/ssh_config"
+	l.DebianEnv = []string{"PATH=" + l.Dir + "/bin:/usr/bin:/bin"}
 	return l
 }
 
