@@ -134,10 +134,15 @@ while [ ! -e ` + x.dir + `/go ]; do sleep 0.01; done`,
 	if status, _ := get(t, urls[0]); urls[0] == urls[1] || status != http.StatusNotFound {
 		t.Errorf("%s after the end of its task: %d", urls, status)
 	}
+	poll(t, "the release of the permits, which follows the answers", func() bool {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		return f.held == 0
+	})
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if len(f.asked) != 2 || f.asked[0].Limits[0].GetName() != "hub-api" || f.held != 0 {
-		t.Errorf("asked for %+v, %d held", f.asked, f.held)
+	if len(f.asked) != 2 || f.asked[0].Limits[0].GetName() != "hub-api" {
+		t.Errorf("asked for %+v", f.asked)
 	}
 }
 
