@@ -106,14 +106,15 @@ test-vm: vm-image .bench/test-vm/volley ## Run the short part of make systemd-vm
 	packaging/systemd/vmtest/run .bench/test-vm memory_in_login memory_without_systemd oom_in_pane logout_detached logout_lingering \
 		home_sweep home_map store_on_nfs
 
-# The guest uses them if its Python has the same version.
-VM_PYTHON = .bench/systemd-vm/usr/local/lib/$(shell python3 -c 'import sys; print("python%d.%d" % sys.version_info[:2])')/dist-packages
+# Packages for Debian's Python. The guest uses them if it has the same version of Debian.
+VM_PYTHON_VERSION = $(shell /usr/bin/python3 -c 'import sys; print("%d.%d" % sys.version_info[:2])')
+VM_PYTHON = .bench/systemd-vm/usr/local/lib/python$(VM_PYTHON_VERSION)/dist-packages
 
 # The upgrade from a release is tested too if its volley and volley-worker.service are in .bench/systemd-vm/release.
 .PHONY: systemd-vm
 systemd-vm: vm-image .bench/systemd-vm/volley ## Run logins, NFS homes and the units under systemd and cgroup v2, in QEMU (Debian, root; SCENARIOS='kills memory' SUITE=trixie)
 	CGO_ENABLED=0 $(GO) test -c -vet=off -o .bench/systemd-vm/runner.test ./worker/runner
 	rm -rf .bench/systemd-vm/usr
-	python3 -m pip install --quiet --target '$(VM_PYTHON)' --constraint python/tests/requirements.txt cloudpickle numpy pyarrow
-	cp -R python/src/volley '$(VM_PYTHON)' && python3 -m compileall -q '$(VM_PYTHON)/volley'
+	python3 -m pip install --quiet --target '$(VM_PYTHON)' --python-version $(VM_PYTHON_VERSION) --only-binary :all: cloudpickle==3.1.3 numpy==2.4.6 pyarrow==27.0.0
+	cp -R python/src/volley '$(VM_PYTHON)' && /usr/bin/python3 -m compileall -q '$(VM_PYTHON)/volley'
 	packaging/systemd/vmtest/run .bench/systemd-vm $(SCENARIOS)
