@@ -70,6 +70,9 @@ linters:
         # Order of fields follows meaning. Structs that exist a million times
         # are measured by benchmarks.
         - fieldalignment
+    modernize:
+      # An embedded field may be named in a literal, as in a selector.
+      disable: [embedlit]
     nolintlint:
       require-explanation: true
       require-specific: true
@@ -128,6 +131,9 @@ linters:
       - path: _test\.go
         linters: [errcheck]
         text: (Close|Remove|RemoveAll|Setenv|Fprint.*)
+      # Kept answers are stored as S2. newParquet in internal/data/export says why it takes this writer.
+      - linters: [staticcheck]
+        text: 'SA1019: .*(s2\.Encode|parquet-go\.Writer is)'
 
 formatters:
   enable:

@@ -111,11 +111,11 @@ func (f *field) read(name string) string {
 func (f *field) lines(name string) []string {
 	f.t.Helper()
 	text := f.read(name)
-	at := strings.LastIndexByte(text, '\n')
-	if at < 0 {
+	before, _, ok := strings.CutLast(text, "\n")
+	if !ok {
 		return nil
 	}
-	return strings.Split(text[:at], "\n")
+	return strings.Split(before, "\n")
 }
 
 func (f *field) write(name, text string) string {

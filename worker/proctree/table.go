@@ -143,12 +143,12 @@ func ReadProcess(dir string, pid int) (Process, bool) {
 // proc_pid_stat(5) for their numbers.
 func parseStat(text []byte) (p Process, ok bool) {
 	p.tree = unknownTree
-	i := bytes.LastIndexByte(text, ')')
-	if i < 0 {
+	_, after, ok := bytes.CutLast(text, []byte{')'})
+	if !ok {
 		return p, false
 	}
 	field := 2
-	for word := range bytes.FieldsSeq(text[i+1:]) {
+	for word := range bytes.FieldsSeq(after) {
 		field++
 		if field < 4 {
 			p.isZombie = word[0] == 'Z' || word[0] == 'X'

@@ -99,8 +99,8 @@ func (d *dirOpener) callAt(path string, call func(dir int, name string) error) e
 
 // splitPath returns the directory and the name of a clean relative path.
 func splitPath(path string) (dir, name string) {
-	if i := strings.LastIndexByte(path, '/'); i >= 0 {
-		return path[:i], path[i+1:]
+	if before, after, ok := strings.CutLast(path, "/"); ok {
+		return before, after
 	}
 	return ".", path
 }

@@ -172,11 +172,11 @@ func (e *pyExpr) operand() []string {
 }
 
 func cutLast(name string) (head, last string, ok bool) {
-	i := strings.LastIndexByte(name, '.')
-	if i < 0 {
+	before, after, ok := strings.CutLast(name, ".")
+	if !ok {
 		return "", name, false
 	}
-	return name[:i], name[i+1:], true
+	return before, after, true
 }
 
 // args evaluates the arguments of the call whose bracket is next, and skips it.

@@ -87,7 +87,8 @@ func parsePython(path string, src []byte) *pyFile {
 			f.imports[n].isUnconditional, f.imports[n].isGuarded = t.indent == 0 && !f.at(i-1).is(":"), try >= 0
 			f.imports[n].isInMain = branch < 0
 			if t.isName("lazy") { // it runs only if its name is used
-				f.imports[n].isUnconditional, f.imports[n].isInMain = false, false
+				f.imports[n].isUnconditional = false
+				f.imports[n].isInMain = false
 			}
 		}
 	}
