@@ -90,8 +90,8 @@ bench-warm: build ## Compare warm programs with multiprocessing.Pool and Dask, i
 	@$(call bench-packages,'dask[distributed]==2027.1.0')
 	$(BENCH_PYTHON) -B bench/warm/compare.py $(WARM)
 
-# Daft takes no newer pyarrow.
-BATCH_PACKAGES = cloudpickle==3.1.3 daft==0.7.26 numpy==2.6.0 pandas==3.1.2 psutil==7.2.2 pyarrow==25.0.1 'ray[data]==2.61.0'
+# Daft takes no newer pyarrow. Ray Data imports typing-extensions without requiring it.
+BATCH_PACKAGES = cloudpickle==3.1.3 daft==0.7.26 numpy==2.6.0 pandas==3.1.2 psutil==7.2.2 pyarrow==25.0.1 'ray[data]==2.61.0' typing-extensions==4.16.0
 
 .PHONY: bench-batches
 bench-batches: build ## Time volley.map_batches beside a process pool, Daft and Ray Data (Linux; BATCHES='rows --kind masks', gpu, plan)
