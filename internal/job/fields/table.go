@@ -243,6 +243,7 @@ var table = []message{
 		{"tasks", 7, nobody, 0, ""},
 		{"layout", 7, nobody, 0, ""},
 		{"earlier_rows", 7, nobody, 0, ""},
+		{"refetched", 11, nobody, incidental, ""},
 		{"shared_path", 7, nobody, 0, ""},
 		{"written_numbers", 8, worker, 0, "numbers of records such as 1.0"},
 		{"schema", 9, nobody, 0, ""},
@@ -277,6 +278,7 @@ var table = []message{
 	{"Grow", []row{
 		{"max_records", 8, nobody, 0, ""},
 		{"max_depth", 8, nobody, 0, ""},
+		{"incremental", 11, coordinator, 0, "map.grow.incremental"},
 	}},
 	{"Resources", []row{
 		{"cpu_milli", 6, nobody, public, "resources.cpu"},
@@ -795,6 +797,7 @@ var table = []message{
 		{"steps", 8, nobody, 0, ""},
 		{"calendar", 8, nobody, 0, "the calendar"},
 		{"timeout_ms", 9, coordinator, 0, "flowTimeout"},
+		{"cleanup_at_budget", 11, coordinator, 0, "cleanupAtBudget"},
 		{"day", 8, nobody, planned, ""},
 		{"time", 9, nobody, incidental, ""},
 		{"from", 8, nobody, planned, ""},

@@ -1279,8 +1279,10 @@ type RecordPlan struct {
 	NewRecords uint64                 `protobuf:"varint,3,opt,name=new_records,json=newRecords,proto3" json:"new_records,omitempty"`
 	Changed    uint64                 `protobuf:"varint,4,opt,name=changed,proto3" json:"changed,omitempty"`
 	// Failed, skipped or never finished.
-	Failed        uint64 `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
-	InProgress    uint64 `protobuf:"varint,6,opt,name=in_progress,json=inProgress,proto3" json:"in_progress,omitempty"`
+	Failed     uint64 `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
+	InProgress uint64 `protobuf:"varint,6,opt,name=in_progress,json=inProgress,proto3" json:"in_progress,omitempty"`
+	// They run again because their rows say so: see Grow.incremental.
+	Refetched     uint64 `protobuf:"varint,7,opt,name=refetched,proto3" json:"refetched,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1353,6 +1355,13 @@ func (x *RecordPlan) GetFailed() uint64 {
 func (x *RecordPlan) GetInProgress() uint64 {
 	if x != nil {
 		return x.InProgress
+	}
+	return 0
+}
+
+func (x *RecordPlan) GetRefetched() uint64 {
+	if x != nil {
+		return x.Refetched
 	}
 	return 0
 }
@@ -7256,7 +7265,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\tRunReason\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xae\x01\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xcc\x01\n" +
 	"\n" +
 	"RecordPlan\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
@@ -7266,7 +7275,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\achanged\x18\x04 \x01(\x04R\achanged\x12\x16\n" +
 	"\x06failed\x18\x05 \x01(\x04R\x06failed\x12\x1f\n" +
 	"\vin_progress\x18\x06 \x01(\x04R\n" +
-	"inProgress\"\x80\x02\n" +
+	"inProgress\x12\x1c\n" +
+	"\trefetched\x18\a \x01(\x04R\trefetched\"\x80\x02\n" +
 	"\x13DescribeJobsRequest\x12\x17\n" +
 	"\ajob_ids\x18\x01 \x03(\tR\x06jobIds\x12\x1b\n" +
 	"\twith_spec\x18\x02 \x01(\bR\bwithSpec\x12\x14\n" +

@@ -29,7 +29,10 @@ type Grow struct {
 	MaxRecords uint64 `protobuf:"varint,1,opt,name=max_records,json=maxRecords,proto3" json:"max_records,omitempty"`
 	// The most steps from a record of Map.data to an added one, by the shortest
 	// way. Not set: any number.
-	MaxDepth      *uint32 `protobuf:"varint,2,opt,name=max_depth,json=maxDepth,proto3,oneof" json:"max_depth,omitempty"`
+	MaxDepth *uint32 `protobuf:"varint,2,opt,name=max_depth,json=maxDepth,proto3,oneof" json:"max_depth,omitempty"`
+	// A record whose row has `"reuse": false` runs again in every job. A map with
+	// such a row keeps the done records to which no row leads any more.
+	Incremental   bool `protobuf:"varint,90,opt,name=incremental,proto3" json:"incremental,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -76,6 +79,13 @@ func (x *Grow) GetMaxDepth() uint32 {
 		return *x.MaxDepth
 	}
 	return 0
+}
+
+func (x *Grow) GetIncremental() bool {
+	if x != nil {
+		return x.Incremental
+	}
+	return false
 }
 
 // AddedRecord is a record that a row has added to a map, or a point that was
@@ -137,11 +147,12 @@ var File_volley_v1_grow_proto protoreflect.FileDescriptor
 
 const file_volley_v1_grow_proto_rawDesc = "" +
 	"\n" +
-	"\x14volley/v1/grow.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"c\n" +
+	"\x14volley/v1/grow.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\x8b\x01\n" +
 	"\x04Grow\x12%\n" +
 	"\vmax_records\x18\x01 \x01(\x04B\x04\x80\xd3\x18\bR\n" +
 	"maxRecords\x12&\n" +
-	"\tmax_depth\x18\x02 \x01(\rB\x04\x80\xd3\x18\bH\x00R\bmaxDepth\x88\x01\x01B\f\n" +
+	"\tmax_depth\x18\x02 \x01(\rB\x04\x80\xd3\x18\bH\x00R\bmaxDepth\x88\x01\x01\x12&\n" +
+	"\vincremental\x18Z \x01(\bB\x04\x80\xd3\x18\vR\vincrementalB\f\n" +
 	"\n" +
 	"_max_depth\"G\n" +
 	"\vAddedRecord\x12\x1a\n" +

@@ -1739,6 +1739,9 @@ type Flow struct {
 	// The flow is terminated this long after its steps could first start. A rerun
 	// has the whole time again. 0: never. Needs Hello.knows_format9.
 	TimeoutMs int64 `protobuf:"varint,850,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
+	// At its budget the flow is not cancelled: its steps for a failure and for the
+	// end still run, and then it fails.
+	CleanupAtBudget bool `protobuf:"varint,901,opt,name=cleanup_at_budget,json=cleanupAtBudget,proto3" json:"cleanup_at_budget,omitempty"`
 	// What `{day}` stands for, YYYY-MM-DD. Empty in a submit: the day of the run
 	// that it continues, or else today.
 	Day string `protobuf:"bytes,3,opt,name=day,proto3" json:"day,omitempty"`
@@ -1805,6 +1808,13 @@ func (x *Flow) GetTimeoutMs() int64 {
 		return x.TimeoutMs
 	}
 	return 0
+}
+
+func (x *Flow) GetCleanupAtBudget() bool {
+	if x != nil {
+		return x.CleanupAtBudget
+	}
+	return false
 }
 
 func (x *Flow) GetDay() string {
@@ -4552,6 +4562,9 @@ type DataSet struct {
 	// Rows that earlier jobs reported for these records, the oldest first. Set by
 	// the coordinator.
 	EarlierRows []*EarlierRows `protobuf:"bytes,10,rep,name=earlier_rows,json=earlierRows,proto3" json:"earlier_rows,omitempty"`
+	// With Grow.incremental: the records that get no page which an earlier job has
+	// kept, as a Bloom filter. Set by the coordinator, and read only there.
+	Refetched []byte `protobuf:"bytes,901,opt,name=refetched,proto3" json:"refetched,omitempty"`
 	// One file that workers have to read at the submitter's path, to check that
 	// they can. Empty: there is none.
 	SharedPath string `protobuf:"bytes,11,opt,name=shared_path,json=sharedPath,proto3" json:"shared_path,omitempty"`
@@ -4677,6 +4690,13 @@ func (x *DataSet) GetLayout() []byte {
 func (x *DataSet) GetEarlierRows() []*EarlierRows {
 	if x != nil {
 		return x.EarlierRows
+	}
+	return nil
+}
+
+func (x *DataSet) GetRefetched() []byte {
+	if x != nil {
+		return x.Refetched
 	}
 	return nil
 }
@@ -8652,12 +8672,13 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x04step\x18\x03 \x01(\x04B\x04\x80\xd3\x18\vR\x04step\"L\n" +
 	"\tStartRate\x12\x1c\n" +
 	"\x06starts\x18\x01 \x01(\x04B\x04\x80\xd3\x18\vR\x06starts\x12!\n" +
-	"\twindow_ms\x18\x02 \x01(\x03B\x04\x80\xd3\x18\vR\bwindowMs\"\xd7\x02\n" +
+	"\twindow_ms\x18\x02 \x01(\x03B\x04\x80\xd3\x18\vR\bwindowMs\"\x8a\x03\n" +
 	"\x04Flow\x12/\n" +
 	"\x05steps\x18\x01 \x03(\v2\x13.volley.v1.FlowStepB\x04\x80\xd3\x18\bR\x05steps\x12=\n" +
 	"\bcalendar\x18\x02 \x01(\v2\x1b.volley.v1.BusinessCalendarB\x04\x80\xd3\x18\bR\bcalendar\x12$\n" +
 	"\n" +
-	"timeout_ms\x18\xd2\x06 \x01(\x03B\x04\x80\xd3\x18\tR\ttimeoutMs\x12\x16\n" +
+	"timeout_ms\x18\xd2\x06 \x01(\x03B\x04\x80\xd3\x18\tR\ttimeoutMs\x121\n" +
+	"\x11cleanup_at_budget\x18\x85\a \x01(\bB\x04\x80\xd3\x18\vR\x0fcleanupAtBudget\x12\x16\n" +
 	"\x03day\x18\x03 \x01(\tB\x04\x80\xd3\x18\bR\x03day\x12\x19\n" +
 	"\x04time\x18\xa2\a \x01(\x03B\x04\x80\xd3\x18\tR\x04time\x12\x18\n" +
 	"\x04from\x18\x04 \x03(\tB\x04\x80\xd3\x18\bR\x04from\x12\x18\n" +
@@ -8905,7 +8926,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"R\vindexColumn\x12(\n" +
 	"\ffile_folders\x18\xcf\b \x03(\tB\x04\x80\xd3\x18\n" +
 	"R\vfileFoldersB\v\n" +
-	"\t_each_day\"\x88\x06\n" +
+	"\t_each_day\"\xad\x06\n" +
 	"\aDataSet\x12\x1e\n" +
 	"\arecords\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\arecords\x12\x1a\n" +
 	"\x05index\x18\x02 \x01(\fB\x04\x80\xd3\x18\aR\x05index\x12>\n" +
@@ -8919,7 +8940,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05tasks\x18\b \x01(\x04B\x04\x80\xd3\x18\aR\x05tasks\x12\x1c\n" +
 	"\x06layout\x18\t \x01(\fB\x04\x80\xd3\x18\aR\x06layout\x12?\n" +
 	"\fearlier_rows\x18\n" +
-	" \x03(\v2\x16.volley.v1.EarlierRowsB\x04\x80\xd3\x18\aR\vearlierRows\x12%\n" +
+	" \x03(\v2\x16.volley.v1.EarlierRowsB\x04\x80\xd3\x18\aR\vearlierRows\x12#\n" +
+	"\trefetched\x18\x85\a \x01(\fB\x04\x80\xd3\x18\vR\trefetched\x12%\n" +
 	"\vshared_path\x18\v \x01(\tB\x04\x80\xd3\x18\aR\n" +
 	"sharedPath\x12-\n" +
 	"\x0fwritten_numbers\x18\x14 \x01(\bB\x04\x80\xd3\x18\bR\x0ewrittenNumbers\x12\x1c\n" +

@@ -104,7 +104,9 @@ type FlowRun struct {
 	Events        []string `protobuf:"bytes,3,rep,name=events,proto3" json:"events,omitempty"`
 	EarlierEvents []string `protobuf:"bytes,4,rep,name=earlier_events,json=earlierEvents,proto3" json:"earlier_events,omitempty"`
 	// As in SubmitJobRequest, for its steps.
-	KeepDone      bool `protobuf:"varint,5,opt,name=keep_done,json=keepDone,proto3" json:"keep_done,omitempty"`
+	KeepDone bool `protobuf:"varint,5,opt,name=keep_done,json=keepDone,proto3" json:"keep_done,omitempty"`
+	// Set once its budget has stopped it, with Flow.cleanup_at_budget.
+	Stop          *FlowStop `protobuf:"bytes,901,opt,name=stop,proto3" json:"stop,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -181,6 +183,67 @@ func (x *FlowRun) GetKeepDone() bool {
 	return false
 }
 
+func (x *FlowRun) GetStop() *FlowStop {
+	if x != nil {
+		return x.Stop
+	}
+	return nil
+}
+
+// FlowStop ends the work of a run, apart from its steps for a failure and for the end.
+type FlowStop struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in Cancel, for the jobs of its steps.
+	Reason        string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	Terminate     bool   `protobuf:"varint,2,opt,name=terminate,proto3" json:"terminate,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlowStop) Reset() {
+	*x = FlowStop{}
+	mi := &file_volley_journal_v1_flow_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlowStop) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlowStop) ProtoMessage() {}
+
+func (x *FlowStop) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_flow_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlowStop.ProtoReflect.Descriptor instead.
+func (*FlowStop) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_flow_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *FlowStop) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *FlowStop) GetTerminate() bool {
+	if x != nil {
+		return x.Terminate
+	}
+	return false
+}
+
 // StepRun is how far a step has got. Fields without a comment are as in StepStatus.
 type StepRun struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -208,7 +271,8 @@ type StepRun struct {
 	Fresh bool `protobuf:"varint,14,opt,name=fresh,proto3" json:"fresh,omitempty"`
 	// It is skipped in place of its start, and then counts as succeeded.
 	PassedOver bool `protobuf:"varint,15,opt,name=passed_over,json=passedOver,proto3" json:"passed_over,omitempty"`
-	// It would have run but for `from`, `only` or `skip`, so the next run does not keep it.
+	// It would have run but for `from`, `only` or `skip`, or it has ended without
+	// success after FlowRun.stop. So the next run does not keep it.
 	Outdated bool `protobuf:"varint,16,opt,name=outdated,proto3" json:"outdated,omitempty"`
 	// The outcome that it keeps unless a step that it follows turns out to have changed.
 	Earlier *StepRun `protobuf:"bytes,17,opt,name=earlier,proto3" json:"earlier,omitempty"`
@@ -220,7 +284,7 @@ type StepRun struct {
 
 func (x *StepRun) Reset() {
 	*x = StepRun{}
-	mi := &file_volley_journal_v1_flow_proto_msgTypes[1]
+	mi := &file_volley_journal_v1_flow_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -232,7 +296,7 @@ func (x *StepRun) String() string {
 func (*StepRun) ProtoMessage() {}
 
 func (x *StepRun) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_flow_proto_msgTypes[1]
+	mi := &file_volley_journal_v1_flow_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -245,7 +309,7 @@ func (x *StepRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRun.ProtoReflect.Descriptor instead.
 func (*StepRun) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_flow_proto_rawDescGZIP(), []int{1}
+	return file_volley_journal_v1_flow_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *StepRun) GetState() v1.StepState {
@@ -391,15 +455,20 @@ type FlowChange struct {
 	Event string `protobuf:"bytes,3,opt,name=event,proto3" json:"event,omitempty"`
 	// Failed steps of which the flow's receivers are told now, because the flow goes
 	// on. Not with `event` or `steps`.
-	TellFailures  []uint32      `protobuf:"varint,90,rep,packed,name=tell_failures,json=tellFailures,proto3" json:"tell_failures,omitempty"`
-	Steps         []*StepChange `protobuf:"bytes,4,rep,name=steps,proto3" json:"steps,omitempty"`
+	TellFailures []uint32      `protobuf:"varint,90,rep,packed,name=tell_failures,json=tellFailures,proto3" json:"tell_failures,omitempty"`
+	Steps        []*StepChange `protobuf:"bytes,4,rep,name=steps,proto3" json:"steps,omitempty"`
+	// Becomes FlowRun.stop, unless the run has one. Not with the fields above.
+	Stop *FlowStop `protobuf:"bytes,901,opt,name=stop,proto3" json:"stop,omitempty"`
+	// With `stop`: the job of a step that is cancelled at once, because it waits for
+	// what the budget does not allow. 0: none.
+	DeniedJob     uint64 `protobuf:"varint,902,opt,name=denied_job,json=deniedJob,proto3" json:"denied_job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FlowChange) Reset() {
 	*x = FlowChange{}
-	mi := &file_volley_journal_v1_flow_proto_msgTypes[2]
+	mi := &file_volley_journal_v1_flow_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -411,7 +480,7 @@ func (x *FlowChange) String() string {
 func (*FlowChange) ProtoMessage() {}
 
 func (x *FlowChange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_flow_proto_msgTypes[2]
+	mi := &file_volley_journal_v1_flow_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -424,7 +493,7 @@ func (x *FlowChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowChange.ProtoReflect.Descriptor instead.
 func (*FlowChange) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_flow_proto_rawDescGZIP(), []int{2}
+	return file_volley_journal_v1_flow_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *FlowChange) GetJob() uint64 {
@@ -462,6 +531,20 @@ func (x *FlowChange) GetSteps() []*StepChange {
 	return nil
 }
 
+func (x *FlowChange) GetStop() *FlowStop {
+	if x != nil {
+		return x.Stop
+	}
+	return nil
+}
+
+func (x *FlowChange) GetDeniedJob() uint64 {
+	if x != nil {
+		return x.DeniedJob
+	}
+	return 0
+}
+
 type StepChange struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Index  uint32                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
@@ -475,7 +558,7 @@ type StepChange struct {
 
 func (x *StepChange) Reset() {
 	*x = StepChange{}
-	mi := &file_volley_journal_v1_flow_proto_msgTypes[3]
+	mi := &file_volley_journal_v1_flow_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -487,7 +570,7 @@ func (x *StepChange) String() string {
 func (*StepChange) ProtoMessage() {}
 
 func (x *StepChange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_flow_proto_msgTypes[3]
+	mi := &file_volley_journal_v1_flow_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -500,7 +583,7 @@ func (x *StepChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepChange.ProtoReflect.Descriptor instead.
 func (*StepChange) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_flow_proto_rawDescGZIP(), []int{3}
+	return file_volley_journal_v1_flow_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *StepChange) GetIndex() uint32 {
@@ -535,7 +618,7 @@ var File_volley_journal_v1_flow_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_flow_proto_rawDesc = "" +
 	"\n" +
-	"\x1cvolley/journal/v1/flow.proto\x12\x11volley.journal.v1\x1a\x14volley/v1/flow.proto\x1a\x16volley/v1/format.proto\"\xf6\x01\n" +
+	"\x1cvolley/journal/v1/flow.proto\x12\x11volley.journal.v1\x1a\x14volley/v1/flow.proto\x1a\x16volley/v1/format.proto\"\xae\x02\n" +
 	"\aFlowRun\x12\x1c\n" +
 	"\x06number\x18\x01 \x01(\rB\x04\x80\xd3\x18\bR\x06number\x12'\n" +
 	"\ftimes_out_at\x18\xd2\x06 \x01(\x03B\x04\x80\xd3\x18\tR\n" +
@@ -543,7 +626,11 @@ const file_volley_journal_v1_flow_proto_rawDesc = "" +
 	"\x05steps\x18\x02 \x03(\v2\x1a.volley.journal.v1.StepRunB\x04\x80\xd3\x18\bR\x05steps\x12\x1c\n" +
 	"\x06events\x18\x03 \x03(\tB\x04\x80\xd3\x18\bR\x06events\x12+\n" +
 	"\x0eearlier_events\x18\x04 \x03(\tB\x04\x80\xd3\x18\bR\rearlierEvents\x12!\n" +
-	"\tkeep_done\x18\x05 \x01(\bB\x04\x80\xd3\x18\bR\bkeepDone\"\xbb\x05\n" +
+	"\tkeep_done\x18\x05 \x01(\bB\x04\x80\xd3\x18\bR\bkeepDone\x126\n" +
+	"\x04stop\x18\x85\a \x01(\v2\x1b.volley.journal.v1.FlowStopB\x04\x80\xd3\x18\vR\x04stop\"L\n" +
+	"\bFlowStop\x12\x1c\n" +
+	"\x06reason\x18\x01 \x01(\tB\x04\x80\xd3\x18\vR\x06reason\x12\"\n" +
+	"\tterminate\x18\x02 \x01(\bB\x04\x80\xd3\x18\vR\tterminate\"\xbb\x05\n" +
 	"\aStepRun\x120\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x14.volley.v1.StepStateB\x04\x80\xd3\x18\bR\x05state\x12\x16\n" +
 	"\x03job\x18\x02 \x01(\x04B\x04\x80\xd3\x18\bR\x03job\x12\x1c\n" +
@@ -569,14 +656,17 @@ const file_volley_journal_v1_flow_proto_rawDesc = "" +
 	"passedOver\x12 \n" +
 	"\boutdated\x18\x10 \x01(\bB\x04\x80\xd3\x18\bR\boutdated\x12:\n" +
 	"\aearlier\x18\x11 \x01(\v2\x1a.volley.journal.v1.StepRunB\x04\x80\xd3\x18\bR\aearlier\x12.\n" +
-	"\x04mark\x18\xaa\x06 \x01(\v2\x13.volley.v1.StepMarkB\x04\x80\xd3\x18\tR\x04mark\"\xbe\x01\n" +
+	"\x04mark\x18\xaa\x06 \x01(\v2\x13.volley.v1.StepMarkB\x04\x80\xd3\x18\tR\x04mark\"\x9c\x02\n" +
 	"\n" +
 	"FlowChange\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\bR\x03job\x12\x16\n" +
 	"\x03run\x18\x02 \x01(\rB\x04\x80\xd3\x18\bR\x03run\x12\x1a\n" +
 	"\x05event\x18\x03 \x01(\tB\x04\x80\xd3\x18\bR\x05event\x12)\n" +
 	"\rtell_failures\x18Z \x03(\rB\x04\x80\xd3\x18\tR\ftellFailures\x129\n" +
-	"\x05steps\x18\x04 \x03(\v2\x1d.volley.journal.v1.StepChangeB\x04\x80\xd3\x18\bR\x05steps\"\xaa\x01\n" +
+	"\x05steps\x18\x04 \x03(\v2\x1d.volley.journal.v1.StepChangeB\x04\x80\xd3\x18\bR\x05steps\x126\n" +
+	"\x04stop\x18\x85\a \x01(\v2\x1b.volley.journal.v1.FlowStopB\x04\x80\xd3\x18\vR\x04stop\x12$\n" +
+	"\n" +
+	"denied_job\x18\x86\a \x01(\x04B\x04\x80\xd3\x18\vR\tdeniedJob\"\xaa\x01\n" +
 	"\n" +
 	"StepChange\x12\x1a\n" +
 	"\x05index\x18\x01 \x01(\rB\x04\x80\xd3\x18\bR\x05index\x12;\n" +
@@ -607,28 +697,31 @@ func file_volley_journal_v1_flow_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_journal_v1_flow_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_volley_journal_v1_flow_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_volley_journal_v1_flow_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_volley_journal_v1_flow_proto_goTypes = []any{
 	(StepChangeKind)(0), // 0: volley.journal.v1.StepChangeKind
 	(*FlowRun)(nil),     // 1: volley.journal.v1.FlowRun
-	(*StepRun)(nil),     // 2: volley.journal.v1.StepRun
-	(*FlowChange)(nil),  // 3: volley.journal.v1.FlowChange
-	(*StepChange)(nil),  // 4: volley.journal.v1.StepChange
-	(v1.StepState)(0),   // 5: volley.v1.StepState
-	(*v1.StepMark)(nil), // 6: volley.v1.StepMark
+	(*FlowStop)(nil),    // 2: volley.journal.v1.FlowStop
+	(*StepRun)(nil),     // 3: volley.journal.v1.StepRun
+	(*FlowChange)(nil),  // 4: volley.journal.v1.FlowChange
+	(*StepChange)(nil),  // 5: volley.journal.v1.StepChange
+	(v1.StepState)(0),   // 6: volley.v1.StepState
+	(*v1.StepMark)(nil), // 7: volley.v1.StepMark
 }
 var file_volley_journal_v1_flow_proto_depIdxs = []int32{
-	2, // 0: volley.journal.v1.FlowRun.steps:type_name -> volley.journal.v1.StepRun
-	5, // 1: volley.journal.v1.StepRun.state:type_name -> volley.v1.StepState
-	2, // 2: volley.journal.v1.StepRun.earlier:type_name -> volley.journal.v1.StepRun
-	6, // 3: volley.journal.v1.StepRun.mark:type_name -> volley.v1.StepMark
-	4, // 4: volley.journal.v1.FlowChange.steps:type_name -> volley.journal.v1.StepChange
-	0, // 5: volley.journal.v1.StepChange.kind:type_name -> volley.journal.v1.StepChangeKind
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	3, // 0: volley.journal.v1.FlowRun.steps:type_name -> volley.journal.v1.StepRun
+	2, // 1: volley.journal.v1.FlowRun.stop:type_name -> volley.journal.v1.FlowStop
+	6, // 2: volley.journal.v1.StepRun.state:type_name -> volley.v1.StepState
+	3, // 3: volley.journal.v1.StepRun.earlier:type_name -> volley.journal.v1.StepRun
+	7, // 4: volley.journal.v1.StepRun.mark:type_name -> volley.v1.StepMark
+	5, // 5: volley.journal.v1.FlowChange.steps:type_name -> volley.journal.v1.StepChange
+	2, // 6: volley.journal.v1.FlowChange.stop:type_name -> volley.journal.v1.FlowStop
+	0, // 7: volley.journal.v1.StepChange.kind:type_name -> volley.journal.v1.StepChangeKind
+	8, // [8:8] is the sub-list for method output_type
+	8, // [8:8] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_flow_proto_init() }
@@ -642,7 +735,7 @@ func file_volley_journal_v1_flow_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_journal_v1_flow_proto_rawDesc), len(file_volley_journal_v1_flow_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
