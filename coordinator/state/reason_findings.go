@@ -17,13 +17,17 @@ const FormatFindings = 11
 
 // HasFindings reports whether the report has LeaseReport.reason_findings.
 func HasFindings(r *journalv1.WorkerReport) bool {
-	return slices.ContainsFunc(r.GetReport().GetLeases(), func(l *volleyv1.LeaseReport) bool { return len(l.GetReasonFindings()) > 0 })
+	hasReasonFindings := func(l *volleyv1.LeaseReport) bool { return len(l.GetReasonFindings()) > 0 }
+	return slices.ContainsFunc(r.GetReport().GetLeases(), hasReasonFindings) || len(billsWithAlarms(r)) > 0
 }
 
 // DropFindings makes a report, which may be nil, like that of an older worker.
 func DropFindings(r *journalv1.WorkerReport) {
 	for _, l := range r.GetReport().GetLeases() {
 		l.ReasonFindings = nil
+	}
+	for _, b := range billsWithAlarms(r) {
+		clearAlarms(b)
 	}
 }
 

@@ -20,6 +20,9 @@ func TestEveryCounterIsAdded(t *testing.T) {
 	t.Parallel()
 	fields := blank.ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
+		if fields.Get(i).Kind() == protoreflect.StringKind {
+			continue
+		}
 		for n, want := range map[uint64]uint64{2: 4, math.MaxUint64: math.MaxUint64} {
 			b := &volleyv1.Bill{}
 			b.ProtoReflect().Set(fields.Get(i), protoreflect.ValueOfUint64(n))

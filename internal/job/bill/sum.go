@@ -29,11 +29,12 @@ const usageCounters = 8
 // blank stands for nil. Nothing writes to it.
 var blank = &volleyv1.Bill{}
 
-func countersOf(b *volleyv1.Bill) [18]*uint64 {
+func countersOf(b *volleyv1.Bill) [20]*uint64 {
 	b = cmp.Or(b, blank)
 	return [...]*uint64{
 		&b.Requests, &b.InputTokens, &b.CachedTokens, &b.CacheWriteTokens, &b.OutputTokens, &b.CostNanos, &b.Permits, &b.StatedTokens,
 		&b.Unpriced, &b.Estimated, &b.Replayed, &b.Keepable, &b.NotKept, &b.Tunnels, &b.GaveUp, &b.Distrusted, &b.Repeated, &b.NotRepeated,
+		&b.NotUnderstood, &b.NoCredit,
 	}
 }
 
@@ -46,6 +47,7 @@ func Add(sum, more *volleyv1.Bill) {
 	for i, n := range countersOf(more) {
 		*into[i] = addSaturating(*into[i], *n)
 	}
+	sum.NotUnderstoodEndpoint = cmp.Or(sum.GetNotUnderstoodEndpoint(), more.GetNotUnderstoodEndpoint())
 }
 
 // Sum returns a new bill.

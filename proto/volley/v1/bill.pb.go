@@ -21,7 +21,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Bill counts what tasks have used under limits. All of its fields are counters
+// Bill counts what tasks have used under limits. All of its numbers are counters
 // that can be added up.
 type Bill struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -60,7 +60,15 @@ type Bill struct {
 	// earlier answers could not be replayed.
 	Repeated uint64 `protobuf:"varint,17,opt,name=repeated,proto3" json:"repeated,omitempty"`
 	// How often failed records were left out of that search, to save such calls.
-	NotRepeated   uint64 `protobuf:"varint,18,opt,name=not_repeated,json=notRepeated,proto3" json:"not_repeated,omitempty"`
+	NotRepeated uint64 `protobuf:"varint,18,opt,name=not_repeated,json=notRepeated,proto3" json:"not_repeated,omitempty"`
+	// Successful POSTs under prices for tokens that may have been paid for, and
+	// whose usage the worker could not read. A rerun begins again at 0.
+	NotUnderstood uint64 `protobuf:"varint,19,opt,name=not_understood,json=notUnderstood,proto3" json:"not_understood,omitempty"`
+	// The last segment of the path of the first of them, such as "batches".
+	NotUnderstoodEndpoint string `protobuf:"bytes,20,opt,name=not_understood_endpoint,json=notUnderstoodEndpoint,proto3" json:"not_understood_endpoint,omitempty"`
+	// Requests that were refused because the account has no credit. A rerun begins
+	// again at 0.
+	NoCredit      uint64 `protobuf:"varint,21,opt,name=no_credit,json=noCredit,proto3" json:"no_credit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -221,6 +229,27 @@ func (x *Bill) GetNotRepeated() uint64 {
 	return 0
 }
 
+func (x *Bill) GetNotUnderstood() uint64 {
+	if x != nil {
+		return x.NotUnderstood
+	}
+	return 0
+}
+
+func (x *Bill) GetNotUnderstoodEndpoint() string {
+	if x != nil {
+		return x.NotUnderstoodEndpoint
+	}
+	return ""
+}
+
+func (x *Bill) GetNoCredit() uint64 {
+	if x != nil {
+		return x.NoCredit
+	}
+	return 0
+}
+
 // LimitBill is the part of a bill that is under one limit.
 type LimitBill struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -350,7 +379,8 @@ type JobBill struct {
 	Forecast *Bill `protobuf:"bytes,3,opt,name=forecast,proto3" json:"forecast,omitempty"`
 	// From JobSpec.budget.
 	Budget *Budget `protobuf:"bytes,4,opt,name=budget,proto3" json:"budget,omitempty"`
-	// The run was stopped at its budget, or at that of its flow.
+	// The run was stopped at its budget, at that of its flow, or at a warning about
+	// its spending that its rules make an error.
 	StoppedAtBudget bool `protobuf:"varint,5,opt,name=stopped_at_budget,json=stoppedAtBudget,proto3" json:"stopped_at_budget,omitempty"`
 	// For users: what has escaped a limit or the meter, each with its remedy. They
 	// are among the warnings of the job's WorkSummary too.
@@ -570,7 +600,7 @@ var File_volley_v1_bill_proto protoreflect.FileDescriptor
 
 const file_volley_v1_bill_proto_rawDesc = "" +
 	"\n" +
-	"\x14volley/v1/bill.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xa6\x05\n" +
+	"\x14volley/v1/bill.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xb4\x06\n" +
 	"\x04Bill\x12 \n" +
 	"\brequests\x18\x01 \x01(\x04B\x04\x80\xd3\x18\n" +
 	"R\brequests\x12'\n" +
@@ -611,7 +641,10 @@ const file_volley_v1_bill_proto_rawDesc = "" +
 	"\brepeated\x18\x11 \x01(\x04B\x04\x80\xd3\x18\n" +
 	"R\brepeated\x12'\n" +
 	"\fnot_repeated\x18\x12 \x01(\x04B\x04\x80\xd3\x18\n" +
-	"R\vnotRepeated\"R\n" +
+	"R\vnotRepeated\x12+\n" +
+	"\x0enot_understood\x18\x13 \x01(\x04B\x04\x80\xd3\x18\vR\rnotUnderstood\x12<\n" +
+	"\x17not_understood_endpoint\x18\x14 \x01(\tB\x04\x80\xd3\x18\vR\x15notUnderstoodEndpoint\x12!\n" +
+	"\tno_credit\x18\x15 \x01(\x04B\x04\x80\xd3\x18\vR\bnoCredit\"R\n" +
 	"\tLimitBill\x12\x1a\n" +
 	"\x05limit\x18\x01 \x01(\tB\x04\x80\xd3\x18\n" +
 	"R\x05limit\x12)\n" +

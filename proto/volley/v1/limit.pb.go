@@ -1469,6 +1469,8 @@ type PermitRequest struct {
 	// The jobs with `budgeted` permits, granted up to `heard`, whose cost may still
 	// be corrected: they wait for their time, or their calls are under way.
 	UnsettledJobs []uint64 `protobuf:"varint,720,rep,packed,name=unsettled_jobs,json=unsettledJobs,proto3" json:"unsettled_jobs,omitempty"`
+	// Those of these permits that have a `risk`.
+	OpenCalls     []*OpenCalls `protobuf:"bytes,900,rep,name=open_calls,json=openCalls,proto3" json:"open_calls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1566,6 +1568,218 @@ func (x *PermitRequest) GetUnsettledJobs() []uint64 {
 	return nil
 }
 
+func (x *PermitRequest) GetOpenCalls() []*OpenCalls {
+	if x != nil {
+		return x.OpenCalls
+	}
+	return nil
+}
+
+// CostRisk says how uncertain the costs of a call of a model are.
+type CostRisk struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Equal for the calls of a job whose answers are alike, as far as the worker
+	// can tell: those of one model at one path.
+	CallClass uint64 `protobuf:"fixed64,1,opt,name=call_class,json=callClass,proto3" json:"call_class,omitempty"`
+	// How much more than its costs the call may plausibly cost.
+	Margin []*Cost `protobuf:"bytes,2,rep,name=margin,proto3" json:"margin,omitempty"`
+	// The part of its costs that is only a guess.
+	Guess         []*Cost `protobuf:"bytes,3,rep,name=guess,proto3" json:"guess,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CostRisk) Reset() {
+	*x = CostRisk{}
+	mi := &file_volley_v1_limit_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CostRisk) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CostRisk) ProtoMessage() {}
+
+func (x *CostRisk) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_limit_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CostRisk.ProtoReflect.Descriptor instead.
+func (*CostRisk) Descriptor() ([]byte, []int) {
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *CostRisk) GetCallClass() uint64 {
+	if x != nil {
+		return x.CallClass
+	}
+	return 0
+}
+
+func (x *CostRisk) GetMargin() []*Cost {
+	if x != nil {
+		return x.Margin
+	}
+	return nil
+}
+
+func (x *CostRisk) GetGuess() []*Cost {
+	if x != nil {
+		return x.Guess
+	}
+	return nil
+}
+
+// OpenCalls are the permits of one class whose real costs are not known yet.
+type OpenCalls struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Job       uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	Limit     string                 `protobuf:"bytes,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	CallClass uint64                 `protobuf:"fixed64,3,opt,name=call_class,json=callClass,proto3" json:"call_class,omitempty"`
+	Count     uint32                 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
+	// The sum of their margins.
+	Margin        []*Cost `protobuf:"bytes,5,rep,name=margin,proto3" json:"margin,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OpenCalls) Reset() {
+	*x = OpenCalls{}
+	mi := &file_volley_v1_limit_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OpenCalls) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OpenCalls) ProtoMessage() {}
+
+func (x *OpenCalls) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_limit_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OpenCalls.ProtoReflect.Descriptor instead.
+func (*OpenCalls) Descriptor() ([]byte, []int) {
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *OpenCalls) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *OpenCalls) GetLimit() string {
+	if x != nil {
+		return x.Limit
+	}
+	return ""
+}
+
+func (x *OpenCalls) GetCallClass() uint64 {
+	if x != nil {
+		return x.CallClass
+	}
+	return 0
+}
+
+func (x *OpenCalls) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *OpenCalls) GetMargin() []*Cost {
+	if x != nil {
+		return x.Margin
+	}
+	return nil
+}
+
+// MeasuredCall is what a call with a CostRisk has cost.
+type MeasuredCall struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	CallClass uint64                 `protobuf:"fixed64,1,opt,name=call_class,json=callClass,proto3" json:"call_class,omitempty"`
+	Costs     []*Cost                `protobuf:"bytes,2,rep,name=costs,proto3" json:"costs,omitempty"`
+	// By how much they exceeded those of its permit.
+	Excess        []*Cost `protobuf:"bytes,3,rep,name=excess,proto3" json:"excess,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MeasuredCall) Reset() {
+	*x = MeasuredCall{}
+	mi := &file_volley_v1_limit_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MeasuredCall) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MeasuredCall) ProtoMessage() {}
+
+func (x *MeasuredCall) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_limit_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MeasuredCall.ProtoReflect.Descriptor instead.
+func (*MeasuredCall) Descriptor() ([]byte, []int) {
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *MeasuredCall) GetCallClass() uint64 {
+	if x != nil {
+		return x.CallClass
+	}
+	return 0
+}
+
+func (x *MeasuredCall) GetCosts() []*Cost {
+	if x != nil {
+		return x.Costs
+	}
+	return nil
+}
+
+func (x *MeasuredCall) GetExcess() []*Cost {
+	if x != nil {
+		return x.Excess
+	}
+	return nil
+}
+
 // UnusedPermit has the id and tokens of a PermitBlock.
 type UnusedPermit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1577,7 +1791,7 @@ type UnusedPermit struct {
 
 func (x *UnusedPermit) Reset() {
 	*x = UnusedPermit{}
-	mi := &file_volley_v1_limit_proto_msgTypes[17]
+	mi := &file_volley_v1_limit_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1589,7 +1803,7 @@ func (x *UnusedPermit) String() string {
 func (*UnusedPermit) ProtoMessage() {}
 
 func (x *UnusedPermit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[17]
+	mi := &file_volley_v1_limit_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1602,7 +1816,7 @@ func (x *UnusedPermit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnusedPermit.ProtoReflect.Descriptor instead.
 func (*UnusedPermit) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *UnusedPermit) GetId() uint64 {
@@ -1644,14 +1858,16 @@ type PermitWant struct {
 	// The permits are for tasks that have not started.
 	StartsTask bool `protobuf:"varint,720,opt,name=starts_task,json=startsTask,proto3" json:"starts_task,omitempty"`
 	// For an HTTP request under one limit with pause_per_credential.
-	Scope         *PauseScope `protobuf:"bytes,730,opt,name=scope,proto3" json:"scope,omitempty"`
+	Scope *PauseScope `protobuf:"bytes,730,opt,name=scope,proto3" json:"scope,omitempty"`
+	// For an HTTP request under one limit. Unset: its costs are taken as certain.
+	Risk          *CostRisk `protobuf:"bytes,900,opt,name=risk,proto3" json:"risk,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PermitWant) Reset() {
 	*x = PermitWant{}
-	mi := &file_volley_v1_limit_proto_msgTypes[18]
+	mi := &file_volley_v1_limit_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1663,7 +1879,7 @@ func (x *PermitWant) String() string {
 func (*PermitWant) ProtoMessage() {}
 
 func (x *PermitWant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[18]
+	mi := &file_volley_v1_limit_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1676,7 +1892,7 @@ func (x *PermitWant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitWant.ProtoReflect.Descriptor instead.
 func (*PermitWant) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PermitWant) GetId() uint64 {
@@ -1742,6 +1958,13 @@ func (x *PermitWant) GetScope() *PauseScope {
 	return nil
 }
 
+func (x *PermitWant) GetRisk() *CostRisk {
+	if x != nil {
+		return x.Risk
+	}
+	return nil
+}
+
 // HeldSlot is a permit of a limit with a concurrency.
 type HeldSlot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1756,7 +1979,7 @@ type HeldSlot struct {
 
 func (x *HeldSlot) Reset() {
 	*x = HeldSlot{}
-	mi := &file_volley_v1_limit_proto_msgTypes[19]
+	mi := &file_volley_v1_limit_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1768,7 +1991,7 @@ func (x *HeldSlot) String() string {
 func (*HeldSlot) ProtoMessage() {}
 
 func (x *HeldSlot) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[19]
+	mi := &file_volley_v1_limit_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1781,7 +2004,7 @@ func (x *HeldSlot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldSlot.ProtoReflect.Descriptor instead.
 func (*HeldSlot) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *HeldSlot) GetLimit() string {
@@ -1840,14 +2063,16 @@ type LimitSignal struct {
 	Reason string `protobuf:"bytes,395,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Of the refused request, with the resource that the refusal has named. Unset:
 	// the pause is for all requests.
-	Scope         *PauseScope `protobuf:"bytes,730,opt,name=scope,proto3" json:"scope,omitempty"`
+	Scope *PauseScope `protobuf:"bytes,730,opt,name=scope,proto3" json:"scope,omitempty"`
+	// Of `budgeted` permits of the job. Each is sent at most once.
+	Measured      []*MeasuredCall `protobuf:"bytes,900,rep,name=measured,proto3" json:"measured,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LimitSignal) Reset() {
 	*x = LimitSignal{}
-	mi := &file_volley_v1_limit_proto_msgTypes[20]
+	mi := &file_volley_v1_limit_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1859,7 +2084,7 @@ func (x *LimitSignal) String() string {
 func (*LimitSignal) ProtoMessage() {}
 
 func (x *LimitSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[20]
+	mi := &file_volley_v1_limit_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1872,7 +2097,7 @@ func (x *LimitSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitSignal.ProtoReflect.Descriptor instead.
 func (*LimitSignal) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LimitSignal) GetLimit() string {
@@ -1959,6 +2184,13 @@ func (x *LimitSignal) GetScope() *PauseScope {
 	return nil
 }
 
+func (x *LimitSignal) GetMeasured() []*MeasuredCall {
+	if x != nil {
+		return x.Measured
+	}
+	return nil
+}
+
 // Answers sums up the time from request to first byte of some responses.
 type Answers struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1971,7 +2203,7 @@ type Answers struct {
 
 func (x *Answers) Reset() {
 	*x = Answers{}
-	mi := &file_volley_v1_limit_proto_msgTypes[21]
+	mi := &file_volley_v1_limit_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1983,7 +2215,7 @@ func (x *Answers) String() string {
 func (*Answers) ProtoMessage() {}
 
 func (x *Answers) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[21]
+	mi := &file_volley_v1_limit_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1996,7 +2228,7 @@ func (x *Answers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answers.ProtoReflect.Descriptor instead.
 func (*Answers) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Answers) GetCount() uint32 {
@@ -2030,7 +2262,7 @@ type Credit struct {
 
 func (x *Credit) Reset() {
 	*x = Credit{}
-	mi := &file_volley_v1_limit_proto_msgTypes[22]
+	mi := &file_volley_v1_limit_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2042,7 +2274,7 @@ func (x *Credit) String() string {
 func (*Credit) ProtoMessage() {}
 
 func (x *Credit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[22]
+	mi := &file_volley_v1_limit_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2055,7 +2287,7 @@ func (x *Credit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credit.ProtoReflect.Descriptor instead.
 func (*Credit) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Credit) GetDimension() string {
@@ -2106,7 +2338,7 @@ type PermitResponse struct {
 
 func (x *PermitResponse) Reset() {
 	*x = PermitResponse{}
-	mi := &file_volley_v1_limit_proto_msgTypes[23]
+	mi := &file_volley_v1_limit_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2118,7 +2350,7 @@ func (x *PermitResponse) String() string {
 func (*PermitResponse) ProtoMessage() {}
 
 func (x *PermitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[23]
+	mi := &file_volley_v1_limit_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2131,7 +2363,7 @@ func (x *PermitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitResponse.ProtoReflect.Descriptor instead.
 func (*PermitResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PermitResponse) GetSent() int64 {
@@ -2198,8 +2430,9 @@ type PermitBlock struct {
 	SlotTtl int64 `protobuf:"varint,8,opt,name=slot_ttl,json=slotTtl,proto3" json:"slot_ttl,omitempty"`
 	// The worker should report response times in LimitSignal.
 	Timed bool `protobuf:"varint,9,opt,name=timed,proto3" json:"timed,omitempty"`
-	// The permits count towards a JobSpec.budget. The worker asks for no more of
-	// them than tasks wait for, and reports PermitRequest.unsettled_jobs.
+	// The permits count towards a JobSpec.budget, or have a risk for a budget of
+	// their limit. The worker asks for no more of them than tasks wait for, and
+	// reports PermitRequest.unsettled_jobs and open_calls.
 	Budgeted      bool `protobuf:"varint,720,opt,name=budgeted,proto3" json:"budgeted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2207,7 +2440,7 @@ type PermitBlock struct {
 
 func (x *PermitBlock) Reset() {
 	*x = PermitBlock{}
-	mi := &file_volley_v1_limit_proto_msgTypes[24]
+	mi := &file_volley_v1_limit_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2219,7 +2452,7 @@ func (x *PermitBlock) String() string {
 func (*PermitBlock) ProtoMessage() {}
 
 func (x *PermitBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[24]
+	mi := &file_volley_v1_limit_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2232,7 +2465,7 @@ func (x *PermitBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitBlock.ProtoReflect.Descriptor instead.
 func (*PermitBlock) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PermitBlock) GetId() uint64 {
@@ -2321,7 +2554,7 @@ type PermitRefusal struct {
 
 func (x *PermitRefusal) Reset() {
 	*x = PermitRefusal{}
-	mi := &file_volley_v1_limit_proto_msgTypes[25]
+	mi := &file_volley_v1_limit_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2333,7 +2566,7 @@ func (x *PermitRefusal) String() string {
 func (*PermitRefusal) ProtoMessage() {}
 
 func (x *PermitRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[25]
+	mi := &file_volley_v1_limit_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2346,7 +2579,7 @@ func (x *PermitRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitRefusal.ProtoReflect.Descriptor instead.
 func (*PermitRefusal) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PermitRefusal) GetId() uint64 {
@@ -2499,7 +2732,7 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\x12DeleteLimitRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"\x15\n" +
-	"\x13DeleteLimitResponse\"\xce\x02\n" +
+	"\x13DeleteLimitResponse\"\x84\x03\n" +
 	"\rPermitRequest\x12\x12\n" +
 	"\x04sent\x18\x01 \x01(\x03R\x04sent\x12+\n" +
 	"\x05wants\x18\x02 \x03(\v2\x15.volley.v1.PermitWantR\x05wants\x12\x1c\n" +
@@ -2509,10 +2742,29 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\x05heard\x18\x06 \x01(\x03R\x05heard\x12\x14\n" +
 	"\x05epoch\x18\a \x01(\x04R\x05epoch\x12/\n" +
 	"\x06unused\x18\b \x03(\v2\x17.volley.v1.UnusedPermitR\x06unused\x12&\n" +
-	"\x0eunsettled_jobs\x18\xd0\x05 \x03(\x04R\runsettledJobs\"6\n" +
+	"\x0eunsettled_jobs\x18\xd0\x05 \x03(\x04R\runsettledJobs\x124\n" +
+	"\n" +
+	"open_calls\x18\x84\a \x03(\v2\x14.volley.v1.OpenCallsR\topenCalls\"y\n" +
+	"\bCostRisk\x12\x1d\n" +
+	"\n" +
+	"call_class\x18\x01 \x01(\x06R\tcallClass\x12'\n" +
+	"\x06margin\x18\x02 \x03(\v2\x0f.volley.v1.CostR\x06margin\x12%\n" +
+	"\x05guess\x18\x03 \x03(\v2\x0f.volley.v1.CostR\x05guess\"\x91\x01\n" +
+	"\tOpenCalls\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x14\n" +
+	"\x05limit\x18\x02 \x01(\tR\x05limit\x12\x1d\n" +
+	"\n" +
+	"call_class\x18\x03 \x01(\x06R\tcallClass\x12\x14\n" +
+	"\x05count\x18\x04 \x01(\rR\x05count\x12'\n" +
+	"\x06margin\x18\x05 \x03(\v2\x0f.volley.v1.CostR\x06margin\"}\n" +
+	"\fMeasuredCall\x12\x1d\n" +
+	"\n" +
+	"call_class\x18\x01 \x01(\x06R\tcallClass\x12%\n" +
+	"\x05costs\x18\x02 \x03(\v2\x0f.volley.v1.CostR\x05costs\x12'\n" +
+	"\x06excess\x18\x03 \x03(\v2\x0f.volley.v1.CostR\x06excess\"6\n" +
 	"\fUnusedPermit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
-	"\x06tokens\x18\x02 \x03(\x04R\x06tokens\"\x8d\x02\n" +
+	"\x06tokens\x18\x02 \x03(\x04R\x06tokens\"\xb7\x02\n" +
 	"\n" +
 	"PermitWant\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12+\n" +
@@ -2524,12 +2776,13 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\aguessed\x18\a \x01(\bR\aguessed\x12 \n" +
 	"\vstarts_task\x18\xd0\x05 \x01(\bR\n" +
 	"startsTask\x12,\n" +
-	"\x05scope\x18\xda\x05 \x01(\v2\x15.volley.v1.PauseScopeR\x05scope\"d\n" +
+	"\x05scope\x18\xda\x05 \x01(\v2\x15.volley.v1.PauseScopeR\x05scope\x12(\n" +
+	"\x04risk\x18\x84\a \x01(\v2\x13.volley.v1.CostRiskR\x04risk\"d\n" +
 	"\bHeldSlot\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x10\n" +
 	"\x03job\x18\x03 \x01(\x04R\x03job\x12\x1a\n" +
-	"\bquantity\x18\x04 \x01(\rR\bquantity\"\xfd\x02\n" +
+	"\bquantity\x18\x04 \x01(\rR\bquantity\"\xb3\x03\n" +
 	"\vLimitSignal\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x1a\n" +
 	"\brefusals\x18\x02 \x01(\rR\brefusals\x12\x17\n" +
@@ -2543,7 +2796,8 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\x03job\x18\n" +
 	" \x01(\x04R\x03job\x12\x17\n" +
 	"\x06reason\x18\x8b\x03 \x01(\tR\x06reason\x12,\n" +
-	"\x05scope\x18\xda\x05 \x01(\v2\x15.volley.v1.PauseScopeR\x05scope\"8\n" +
+	"\x05scope\x18\xda\x05 \x01(\v2\x15.volley.v1.PauseScopeR\x05scope\x124\n" +
+	"\bmeasured\x18\x84\a \x03(\v2\x17.volley.v1.MeasuredCallR\bmeasured\"8\n" +
 	"\aAnswers\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\rR\x05count\x12\x17\n" +
 	"\atook_us\x18\x02 \x01(\x03R\x06tookUs\"h\n" +
@@ -2599,7 +2853,7 @@ func file_volley_v1_limit_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_limit_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_volley_v1_limit_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_volley_v1_limit_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_volley_v1_limit_proto_goTypes = []any{
 	(Calendar)(0),               // 0: volley.v1.Calendar
 	(*Limit)(nil),               // 1: volley.v1.Limit
@@ -2619,65 +2873,76 @@ var file_volley_v1_limit_proto_goTypes = []any{
 	(*DeleteLimitRequest)(nil),  // 15: volley.v1.DeleteLimitRequest
 	(*DeleteLimitResponse)(nil), // 16: volley.v1.DeleteLimitResponse
 	(*PermitRequest)(nil),       // 17: volley.v1.PermitRequest
-	(*UnusedPermit)(nil),        // 18: volley.v1.UnusedPermit
-	(*PermitWant)(nil),          // 19: volley.v1.PermitWant
-	(*HeldSlot)(nil),            // 20: volley.v1.HeldSlot
-	(*LimitSignal)(nil),         // 21: volley.v1.LimitSignal
-	(*Answers)(nil),             // 22: volley.v1.Answers
-	(*Credit)(nil),              // 23: volley.v1.Credit
-	(*PermitResponse)(nil),      // 24: volley.v1.PermitResponse
-	(*PermitBlock)(nil),         // 25: volley.v1.PermitBlock
-	(*PermitRefusal)(nil),       // 26: volley.v1.PermitRefusal
-	(*AnswerKeeping)(nil),       // 27: volley.v1.AnswerKeeping
-	(*Tag)(nil),                 // 28: volley.v1.Tag
-	(*Pause)(nil),               // 29: volley.v1.Pause
-	(*PauseScope)(nil),          // 30: volley.v1.PauseScope
+	(*CostRisk)(nil),            // 18: volley.v1.CostRisk
+	(*OpenCalls)(nil),           // 19: volley.v1.OpenCalls
+	(*MeasuredCall)(nil),        // 20: volley.v1.MeasuredCall
+	(*UnusedPermit)(nil),        // 21: volley.v1.UnusedPermit
+	(*PermitWant)(nil),          // 22: volley.v1.PermitWant
+	(*HeldSlot)(nil),            // 23: volley.v1.HeldSlot
+	(*LimitSignal)(nil),         // 24: volley.v1.LimitSignal
+	(*Answers)(nil),             // 25: volley.v1.Answers
+	(*Credit)(nil),              // 26: volley.v1.Credit
+	(*PermitResponse)(nil),      // 27: volley.v1.PermitResponse
+	(*PermitBlock)(nil),         // 28: volley.v1.PermitBlock
+	(*PermitRefusal)(nil),       // 29: volley.v1.PermitRefusal
+	(*AnswerKeeping)(nil),       // 30: volley.v1.AnswerKeeping
+	(*Tag)(nil),                 // 31: volley.v1.Tag
+	(*Pause)(nil),               // 32: volley.v1.Pause
+	(*PauseScope)(nil),          // 33: volley.v1.PauseScope
 }
 var file_volley_v1_limit_proto_depIdxs = []int32{
 	2,  // 0: volley.v1.Limit.rates:type_name -> volley.v1.Rate
-	27, // 1: volley.v1.Limit.keep_answers:type_name -> volley.v1.AnswerKeeping
+	30, // 1: volley.v1.Limit.keep_answers:type_name -> volley.v1.AnswerKeeping
 	3,  // 2: volley.v1.Limit.prices:type_name -> volley.v1.Price
-	28, // 3: volley.v1.Limit.tags:type_name -> volley.v1.Tag
+	31, // 3: volley.v1.Limit.tags:type_name -> volley.v1.Tag
 	0,  // 4: volley.v1.Rate.calendar:type_name -> volley.v1.Calendar
 	4,  // 5: volley.v1.LimitUse.costs:type_name -> volley.v1.Cost
 	1,  // 6: volley.v1.LimitInfo.limit:type_name -> volley.v1.Limit
 	10, // 7: volley.v1.LimitInfo.clients:type_name -> volley.v1.LimitClient
 	9,  // 8: volley.v1.LimitInfo.today:type_name -> volley.v1.LimitUsage
 	8,  // 9: volley.v1.LimitInfo.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	29, // 10: volley.v1.LimitInfo.paused_keys:type_name -> volley.v1.Pause
+	32, // 10: volley.v1.LimitInfo.paused_keys:type_name -> volley.v1.Pause
 	7,  // 11: volley.v1.LimitInfo.rate_states:type_name -> volley.v1.RateState
-	29, // 12: volley.v1.LimitInfo.rate_pauses:type_name -> volley.v1.Pause
+	32, // 12: volley.v1.LimitInfo.rate_pauses:type_name -> volley.v1.Pause
 	4,  // 13: volley.v1.LimitUsage.costs:type_name -> volley.v1.Cost
 	1,  // 14: volley.v1.PutLimitRequest.limit:type_name -> volley.v1.Limit
 	1,  // 15: volley.v1.PutLimitRequest.expected:type_name -> volley.v1.Limit
 	1,  // 16: volley.v1.PutLimitResponse.limit:type_name -> volley.v1.Limit
 	6,  // 17: volley.v1.ListLimitsResponse.limits:type_name -> volley.v1.LimitInfo
-	19, // 18: volley.v1.PermitRequest.wants:type_name -> volley.v1.PermitWant
-	20, // 19: volley.v1.PermitRequest.held:type_name -> volley.v1.HeldSlot
-	21, // 20: volley.v1.PermitRequest.signals:type_name -> volley.v1.LimitSignal
-	18, // 21: volley.v1.PermitRequest.unused:type_name -> volley.v1.UnusedPermit
-	5,  // 22: volley.v1.PermitWant.limits:type_name -> volley.v1.LimitUse
-	30, // 23: volley.v1.PermitWant.scope:type_name -> volley.v1.PauseScope
-	4,  // 24: volley.v1.LimitSignal.more:type_name -> volley.v1.Cost
-	23, // 25: volley.v1.LimitSignal.less:type_name -> volley.v1.Credit
-	22, // 26: volley.v1.LimitSignal.answers:type_name -> volley.v1.Answers
-	22, // 27: volley.v1.LimitSignal.errors:type_name -> volley.v1.Answers
-	30, // 28: volley.v1.LimitSignal.scope:type_name -> volley.v1.PauseScope
-	25, // 29: volley.v1.PermitResponse.blocks:type_name -> volley.v1.PermitBlock
-	26, // 30: volley.v1.PermitResponse.refused:type_name -> volley.v1.PermitRefusal
-	11, // 31: volley.v1.LimitService.PutLimit:input_type -> volley.v1.PutLimitRequest
-	13, // 32: volley.v1.LimitService.ListLimits:input_type -> volley.v1.ListLimitsRequest
-	15, // 33: volley.v1.LimitService.DeleteLimit:input_type -> volley.v1.DeleteLimitRequest
-	17, // 34: volley.v1.LimitService.Permit:input_type -> volley.v1.PermitRequest
-	12, // 35: volley.v1.LimitService.PutLimit:output_type -> volley.v1.PutLimitResponse
-	14, // 36: volley.v1.LimitService.ListLimits:output_type -> volley.v1.ListLimitsResponse
-	16, // 37: volley.v1.LimitService.DeleteLimit:output_type -> volley.v1.DeleteLimitResponse
-	24, // 38: volley.v1.LimitService.Permit:output_type -> volley.v1.PermitResponse
-	35, // [35:39] is the sub-list for method output_type
-	31, // [31:35] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	22, // 18: volley.v1.PermitRequest.wants:type_name -> volley.v1.PermitWant
+	23, // 19: volley.v1.PermitRequest.held:type_name -> volley.v1.HeldSlot
+	24, // 20: volley.v1.PermitRequest.signals:type_name -> volley.v1.LimitSignal
+	21, // 21: volley.v1.PermitRequest.unused:type_name -> volley.v1.UnusedPermit
+	19, // 22: volley.v1.PermitRequest.open_calls:type_name -> volley.v1.OpenCalls
+	4,  // 23: volley.v1.CostRisk.margin:type_name -> volley.v1.Cost
+	4,  // 24: volley.v1.CostRisk.guess:type_name -> volley.v1.Cost
+	4,  // 25: volley.v1.OpenCalls.margin:type_name -> volley.v1.Cost
+	4,  // 26: volley.v1.MeasuredCall.costs:type_name -> volley.v1.Cost
+	4,  // 27: volley.v1.MeasuredCall.excess:type_name -> volley.v1.Cost
+	5,  // 28: volley.v1.PermitWant.limits:type_name -> volley.v1.LimitUse
+	33, // 29: volley.v1.PermitWant.scope:type_name -> volley.v1.PauseScope
+	18, // 30: volley.v1.PermitWant.risk:type_name -> volley.v1.CostRisk
+	4,  // 31: volley.v1.LimitSignal.more:type_name -> volley.v1.Cost
+	26, // 32: volley.v1.LimitSignal.less:type_name -> volley.v1.Credit
+	25, // 33: volley.v1.LimitSignal.answers:type_name -> volley.v1.Answers
+	25, // 34: volley.v1.LimitSignal.errors:type_name -> volley.v1.Answers
+	33, // 35: volley.v1.LimitSignal.scope:type_name -> volley.v1.PauseScope
+	20, // 36: volley.v1.LimitSignal.measured:type_name -> volley.v1.MeasuredCall
+	28, // 37: volley.v1.PermitResponse.blocks:type_name -> volley.v1.PermitBlock
+	29, // 38: volley.v1.PermitResponse.refused:type_name -> volley.v1.PermitRefusal
+	11, // 39: volley.v1.LimitService.PutLimit:input_type -> volley.v1.PutLimitRequest
+	13, // 40: volley.v1.LimitService.ListLimits:input_type -> volley.v1.ListLimitsRequest
+	15, // 41: volley.v1.LimitService.DeleteLimit:input_type -> volley.v1.DeleteLimitRequest
+	17, // 42: volley.v1.LimitService.Permit:input_type -> volley.v1.PermitRequest
+	12, // 43: volley.v1.LimitService.PutLimit:output_type -> volley.v1.PutLimitResponse
+	14, // 44: volley.v1.LimitService.ListLimits:output_type -> volley.v1.ListLimitsResponse
+	16, // 45: volley.v1.LimitService.DeleteLimit:output_type -> volley.v1.DeleteLimitResponse
+	27, // 46: volley.v1.LimitService.Permit:output_type -> volley.v1.PermitResponse
+	43, // [43:47] is the sub-list for method output_type
+	39, // [39:43] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_limit_proto_init() }
@@ -2695,7 +2960,7 @@ func file_volley_v1_limit_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_limit_proto_rawDesc), len(file_volley_v1_limit_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   26,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
