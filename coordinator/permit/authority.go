@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -46,6 +47,7 @@ type Authority struct {
 	// Budgets are set by the caller, who carries out their stops after each Grant.
 	Budgets RunBudgets
 
+	risks    callRisks
 	accounts accountTable
 	clockID  string
 	limits   map[string]*limit
@@ -171,7 +173,7 @@ func (a *Authority) recheckRequests(l *limit) {
 	for _, w := range waits {
 		requeued := a.enqueue(w.source, w.account, w.jobQueue, &volleyv1.PermitWant{
 			Id: w.id, Limits: w.requestedUses, Count: w.remaining, Job: w.job, Priority: w.priority,
-			Scope: w.scope, Named: w.named, Guessed: w.guessed, StartsTask: w.startsTask,
+			Scope: w.scope, Named: w.named, Guessed: w.guessed, StartsTask: w.startsTask, Risk: w.risk,
 		})
 		if requeued != nil {
 			requeued.budgetOwners = w.budgetOwners // Requester may have forgotten the job since
@@ -212,6 +214,7 @@ func (a *Authority) Request(now clock.Moment, unix int64, src Source, m *volleyv
 		}
 	}
 	a.Budgets.noteUnsettled(now, src, clock.Moment(m.GetHeard()), a.budgetOwnersOf(src, m.GetUnsettledJobs()))
+	a.risks.noteReport(now, src, m, func(job uint64) BudgetOwners { return a.requester(src, job).BudgetOwners })
 	known := 0
 	for name, l := range a.limits {
 		list := heldSlotsOf(m.GetHeld(), name)
@@ -275,6 +278,7 @@ func (a *Authority) Leave(src Source) {
 	})
 	delete(a.answers, src)
 	a.Budgets.forgetSource(src)
+	a.risks.forgetSource(src, math.MaxInt64)
 }
 
 func (a *Authority) cancel(src Source, ids []uint64) {
@@ -294,6 +298,7 @@ func (a *Authority) enqueue(src Source, charged *account, jobQueue string, m *vo
 	w := &request{source: src, id: m.GetId(), remaining: max(m.GetCount(), 1), job: m.GetJob(), account: charged, jobQueue: jobQueue, priority: m.GetPriority(), requestedUses: m.GetLimits(), named: m.GetNamed(), guessed: m.GetGuessed()}
 	w.scope = m.GetScope()
 	w.startsTask = m.GetStartsTask()
+	w.risk = m.GetRisk()
 	w.budgetOwners = a.requester(src, w.job).BudgetOwners
 	refuse := func(reason string) {
 		r := a.responseFor(src)
@@ -409,7 +414,7 @@ func (a *Authority) serveQueue(now clock.Moment, l *limit) (again clock.Moment) 
 		if w == nil {
 			return again
 		}
-		w.affordable = a.Budgets.admitPermits(now, w)
+		w.affordable = a.Budgets.admitPermits(now, w, a.risks.typicalCosts(w))
 		if w.affordable == 0 {
 			l.queue.park(&path)
 			continue
@@ -418,6 +423,11 @@ func (a *Authority) serveQueue(now clock.Moment, l *limit) (again clock.Moment) 
 			continue
 		}
 		l.queue.stalled = false
+		w.affordable = min(w.affordable, a.countSafe(now, w))
+		if w.affordable == 0 { // the next answer wakes us
+			l.queue.park(&path)
+			continue
+		}
 		if w.exceedsCapacity() { // no release helps it, so it must not hold up others
 			for _, u := range w.uses {
 				u.limit.lacksSlots = true
@@ -450,6 +460,23 @@ func (a *Authority) serveQueue(now clock.Moment, l *limit) (again clock.Moment) 
 			a.moveRequest(w, &path, g.obstacle)
 		}
 	}
+}
+
+// countSafe returns how many of a request's permits may join the calls in flight under all its budgets.
+func (a *Authority) countSafe(now clock.Moment, w *request) uint32 {
+	most := w.remaining
+	if a.risks.isIdleFor(w) {
+		return most
+	}
+	for _, b := range a.listBudgets(w) {
+		most = min(most, a.risks.countSafe(now, w, b))
+	}
+	return most
+}
+
+// listBudgets returns the budgets of a request that a call can pass by costing more than its estimate.
+func (a *Authority) listBudgets(w *request) []budgetState {
+	return appendLimitBudgets(a.Budgets.listStates(w), w)
 }
 
 // skipLongWait gets the request at the head of its queue out of the way if it waits for a paused credential or long for
@@ -528,6 +555,10 @@ func (a *Authority) grantBlock(now clock.Moment, w *request) grantResult {
 		return grantResult{next: now.Add(refillBelow), obstacle: w.queuedAt, waitsForLedger: true}
 	}
 	a.Budgets.chargeBlock(now, w, b)
+	if w.risk != nil && len(a.listBudgets(w)) > 0 {
+		b.Budgeted = true
+		a.risks.noteGrant(now, w, b.GetCount())
+	}
 	took := w.recordGrant(now, b)
 	r := a.responseFor(w.source)
 	r.Blocks = append(r.Blocks, b)

@@ -77,6 +77,21 @@
 // settled all of those, the run is stopped. It is never refused, which would fail its record. A new leader begins with
 // the job's bill.
 //
+// # Calls of uncertain cost
+//
+// A call of a model may cost far more than its estimate, and its worker says by how much (CostRisk). Under the budget of a
+// run and under a calendar rate, that margin is reserved for each call in flight, but no more than 1 % of the budget unless
+// a larger excess was measured. Estimates and reserves together may pass the budget by 4 % (countSafe in call_risks.go).
+// So about a hundred calls are in flight under a small budget, four at its end, and any number under a large one. If no
+// answer costs more than 1 % of the budget or than its margin, the budget is passed by at most 5 %, in whatever order
+// and sizes answers come. A forecast from the sizes so far could not promise that, since they may change in mid-run.
+//
+// Whether answers stay below 1 % is unknown at first. So a class of calls begins with two in flight, and each measured
+// answer allows two more (countTrusted in call_class.go). A guess stops no run: what the class has cost lately stands in for it.
+//
+// Each message of a worker repeats its calls in flight, so a new leader learns them, and only measures anew. An older
+// worker states no risks, and its estimates are taken as certain.
+//
 // # Blocking
 //
 // Nothing here blocks, reads a clock or starts a goroutine: the caller passes the

@@ -30,6 +30,7 @@ type request struct {
 	budgetOwners  BudgetOwners
 	affordable    uint32 // how many of remaining the budgets allow at its present turn
 	scope         *volleyv1.PauseScope
+	risk          *volleyv1.CostRisk // nil: its costs are certain
 }
 
 // requiredAmount returns how much of a rate must be left for one permit. For a guessed cost

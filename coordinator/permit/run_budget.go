@@ -81,6 +81,9 @@ type runBudget struct {
 	terminatedAt, cancelledAt clock.Moment
 }
 
+// used returns what is spent of the bound at a position, with the estimates of the calls in flight.
+func (b *runBudget) used(i int) uint64 { return max(b.counted[i], b.billed[i]) }
+
 // countAffordable returns how many permits of a price fit, and the position of the bound that allows no more. A bound that is
 // reached also denies permits without a price, which may be charged afterwards.
 func (b *runBudget) countAffordable(price spending) (n uint64, tightest int) {
@@ -89,7 +92,7 @@ func (b *runBudget) countAffordable(price spending) (n uint64, tightest int) {
 		if bound == 0 {
 			continue
 		}
-		left := bound - min(bound, max(b.counted[i], b.billed[i]))
+		left := bound - min(bound, b.used(i))
 		if fit := left / max(price[i], 1); fit < n {
 			n = fit
 			tightest = i

@@ -3,8 +3,10 @@
 package permit
 
 import (
+	"math"
 	"slices"
 
+	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -70,11 +72,44 @@ func priceOf(w *request) (price spending) {
 	return price
 }
 
-// admitPermits returns how many of a request's permits its budgets allow now. If none, a stop may become due.
-func (r *RunBudgets) admitPermits(now clock.Moment, w *request) uint32 {
+// needOf is priceOf without what is only a guess: no run is stopped for that. typical has what such calls have cost
+// lately, by dimension.
+func needOf(w *request, typical map[string]float64) spending {
+	need := priceOf(w)
+	for _, c := range w.risk.GetGuess() {
+		var guess, measured spending
+		spec := w.uses[0].limit.ledgerOwner().spec
+		guess.addCost(spec, c.GetDimension(), c.GetAmount())
+		measured.addCost(spec, c.GetDimension(), uint64(min(math.Round(typical[c.GetDimension()]), maxSpending)))
+		for i := range need {
+			need[i] = max(need[i]-min(need[i], guess[i]), measured[i])
+		}
+	}
+	return need
+}
+
+// listStates returns the bounds of money and of tokens that hold for a request.
+func (r *RunBudgets) listStates(w *request) (list []budgetState) {
+	for _, b := range r.budgetsOf(w.budgetOwners) {
+		add := func(i int, dimension string, unit float64) {
+			if b.bounds[i] > 0 {
+				list = append(list, budgetState{owner: b.job, dimension: dimension, amount: float64(b.bounds[i]) / unit, used: float64(b.used(i)) / unit})
+			}
+		}
+		add(spentTokens, modelTokens, 1)
+		if slices.ContainsFunc(w.uses, func(u limitUse) bool { return len(u.limit.spec.GetPrices()) > 0 }) {
+			add(spentNanos, bill.MoneyDimension, bill.NanosPerMillionth)
+		}
+	}
+	return list
+}
+
+// admitPermits returns how many of a request's permits its budgets allow now. If none, a stop may become due. typical is
+// as for needOf.
+func (r *RunBudgets) admitPermits(now clock.Moment, w *request, typical map[string]float64) uint32 {
 	most := uint64(w.remaining)
 	for _, b := range r.budgetsOf(w.budgetOwners) {
-		price := priceOf(w)
+		price := needOf(w, typical)
 		n, _ := b.countAffordable(price)
 		most = min(most, n)
 		if n > 0 {
@@ -91,7 +126,7 @@ func (r *RunBudgets) admitPermits(now clock.Moment, w *request) uint32 {
 func (r *RunBudgets) chargeBlock(now clock.Moment, w *request, block *volleyv1.PermitBlock) {
 	for _, b := range r.budgetsOf(w.budgetOwners) {
 		price := priceOf(w)
-		if !b.isCharged(price) {
+		if !b.isCharged(price) && w.risk == nil {
 			continue
 		}
 		for i, amount := range price {

@@ -7,7 +7,7 @@ import "sync"
 // maxAnswerPaths bounds the paths for which an average size of answers is kept.
 const maxAnswerPaths = 1024
 
-// answerSizes has the average number of tokens in answers, by limit and path.
+// answerSizes has the average number of tokens in answers, by job, limit, path and model.
 type answerSizes struct {
 	mu     sync.Mutex
 	answer map[string]float64

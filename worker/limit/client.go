@@ -271,7 +271,7 @@ func (c *Client) requestKindOf(r *Request) *requestKind {
 		}
 		c.sweepAt = 2*len(c.kinds) + 64
 	}
-	k := &requestKind{key: string(key), scope: r.Scope, job: r.Job, priority: r.Priority, named: r.Named, guessed: r.Guessed, startsTask: r.StartsTask}
+	k := &requestKind{key: string(key), scope: r.Scope, risk: r.Risk, job: r.Job, priority: r.Priority, named: r.Named, guessed: r.Guessed, startsTask: r.StartsTask}
 	for _, l := range r.Limits {
 		k.limits = append(k.limits, proto.CloneOf(l)) // the caller's may change
 	}
@@ -312,7 +312,7 @@ func (c *Client) settlePermits(k *requestKind, b *permitBlock) {
 	if !b.isBudgeted {
 		return
 	}
-	c.unsettled.add(k.job, -b.count)
+	c.unsettled.add(k, -b.count)
 	if c.unsettled.hasNews {
 		c.wakeSender()
 	}
@@ -450,6 +450,7 @@ func (c *Client) NextRequest() *volleyv1.PermitRequest {
 	due := c.needsHeartbeat() && (c.needsClock || c.newStream || now.Sub(c.lastSent) >= heartbeatEvery)
 	due = due || c.unsettled.hasNews
 	m.UnsettledJobs = c.unsettled.takeJobs()
+	m.OpenCalls = c.unsettled.listOpenCalls()
 	if !due && !c.slotsChanged && len(m.GetWants()) == 0 && len(m.GetCancelled()) == 0 && len(m.GetSignals()) == 0 {
 		return nil
 	}
@@ -580,7 +581,7 @@ func (c *Client) receiveBlock(m *volleyv1.PermitBlock, now clock.Moment) {
 	}
 	if b.isBudgeted {
 		k.isBudgeted = true
-		c.unsettled.add(k.job, b.count)
+		c.unsettled.add(k, b.count)
 	}
 	if b.count >= w.remaining || b.slot != nil { // a want gets one slot, whatever its count
 		c.removeWant(w)

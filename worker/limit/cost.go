@@ -39,7 +39,10 @@ type requestCost struct {
 	request  tokenmeter.Request
 	estimate tokenmeter.Usage
 	settings *volleyv1.Limit // nil: not known
-	path     string          // key in answerSizes
+	sizeKey  string          // in answerSizes
+	// keepsMaximum is set once answers were measured, and are within what the request allows.
+	keepsMaximum bool
+	risk         *volleyv1.CostRisk // nil: it has no body, or has stated its cost
 }
 
 // outcome is what the response to a successful request says of its cost.
@@ -70,8 +73,10 @@ func parseCostHeader(text string) (costs []*volleyv1.Cost, err error) {
 func (c *requestCost) estimateTokens(r tokenmeter.Request, sizes *answerSizes) {
 	c.request = r
 	c.estimate = tokenmeter.Usage{Input: r.Input, Output: r.MaxOutput * r.Choices}
+	c.sizeKey += " " + r.Model
+	average, isKnown := sizes.average(c.sizeKey)
+	c.keepsMaximum = isKnown && (r.HasNoOutput || average <= c.estimate.Output+inputMarginFactor*r.Input)
 	if r.MaxOutput == 0 && !r.HasNoOutput {
-		average, isKnown := sizes.average(c.path)
 		if !isKnown && r.MayAskModel {
 			average = defaultAnswerTokens
 		}
@@ -98,6 +103,9 @@ func (c *requestCost) addDerivedCosts() {
 			amount = c.fitToLimit(cost.GetDimension(), amount)
 		}
 		c.addCost(cost.GetDimension(), amount)
+	}
+	if c.hasBody && !c.isLookup && !c.named {
+		c.risk = assessRisk(c)
 	}
 }
 
@@ -157,7 +165,13 @@ func (c *requestCost) expectsUsage() bool { return c.named || c.estimate.Total()
 func (c *requestCost) hasPrices() bool { return len(c.settings.GetPrices()) > 0 }
 
 // deriveCosts returns what a usage costs in money and in the kinds of tokens, as far as the limit counts them.
-func (c *requestCost) deriveCosts(u tokenmeter.Usage, model string) (costs []*volleyv1.Cost) {
+func (c *requestCost) deriveCosts(u tokenmeter.Usage, model string) []*volleyv1.Cost {
+	return c.listCosts(u, tokenmeter.CostNanos(c.priceOf(model), u))[1:]
+}
+
+// listCosts returns the tokens of a usage, and then its kinds and its cost in nanos as far as the limit counts them.
+func (c *requestCost) listCosts(u tokenmeter.Usage, nanos uint64) []*volleyv1.Cost {
+	costs := []*volleyv1.Cost{{Dimension: tokensDimension, Amount: u.Total()}}
 	addIfRated := func(dimension string, amount uint64) {
 		if c.mostAllowed(dimension) < math.MaxUint64 {
 			costs = append(costs, &volleyv1.Cost{Dimension: dimension, Amount: amount})
@@ -167,7 +181,6 @@ func (c *requestCost) deriveCosts(u tokenmeter.Usage, model string) (costs []*vo
 	addIfRated(cachedTokensDimension, u.Cached)
 	addIfRated(outputTokensDimension, u.Output)
 	if c.hasPrices() {
-		nanos := tokenmeter.CostNanos(c.priceOf(model), u)
 		costs = append(costs, &volleyv1.Cost{Dimension: moneyDimension, Amount: (nanos + nanosPerMillionth - 1) / nanosPerMillionth})
 	}
 	return costs

@@ -25,6 +25,8 @@ type Request struct {
 	Named, Guessed bool
 	// StartsTask is set for the permit with which a task starts. Its use puts its costs on the job's bill.
 	StartsTask bool
+	// Risk is set for an HTTP request that may cost more than its estimate. It must not change later.
+	Risk *volleyv1.CostRisk
 }
 
 // Taker gives permits. It is safe for concurrent use.

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"google.golang.org/protobuf/testing/protocmp"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -286,7 +287,7 @@ func TestProxyStreams(t *testing.T) {
 	}
 	<-f.told
 	want := Request{Job: 3, Limits: []*volleyv1.LimitUse{{Name: "llm", Costs: []*volleyv1.Cost{{Dimension: "tokens", Amount: 107}}}}}
-	if diff := cmp.Diff(want, <-f.asked, protocmp.Transform()); diff != "" {
+	if diff := cmp.Diff(want, <-f.asked, protocmp.Transform(), cmpopts.IgnoreFields(Request{}, "Risk")); diff != "" {
 		t.Error(diff)
 	}
 	f.mu.Lock()

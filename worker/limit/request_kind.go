@@ -52,6 +52,7 @@ type requestKind struct {
 	key      string
 	limits   []*volleyv1.LimitUse
 	scope    *volleyv1.PauseScope
+	risk     *volleyv1.CostRisk
 	job      uint64
 	priority int32
 	named    bool
@@ -86,29 +87,38 @@ type want struct {
 
 func (w *want) toProto() *volleyv1.PermitWant {
 	k := w.kind
-	return &volleyv1.PermitWant{Id: w.id, Limits: k.limits, Scope: k.scope, Count: uint32(w.remaining), Job: k.job, Priority: k.priority, Named: k.named, Guessed: k.guessed, StartsTask: k.startsTask}
+	return &volleyv1.PermitWant{Id: w.id, Limits: k.limits, Scope: k.scope, Count: uint32(w.remaining), Job: k.job, Priority: k.priority, Named: k.named, Guessed: k.guessed, StartsTask: k.startsTask, Risk: k.risk}
 }
 
 func appendKey(b []byte, r *Request) []byte {
 	b = binary.AppendUvarint(b, r.Job)
 	b = binary.AppendVarint(b, int64(r.Priority))
-	b = append(b, bit(r.Named)|bit(r.Guessed)<<1|bit(r.StartsTask)<<2|bit(r.Scope != nil)<<3)
+	b = append(b, bit(r.Named)|bit(r.Guessed)<<1|bit(r.StartsTask)<<2|bit(r.Scope != nil)<<3|bit(r.Risk != nil)<<4)
 	if r.Scope != nil {
 		b = fmt.Appendf(b, "%q%q%d", r.Scope.GetCredential(), r.Scope.GetResource(), r.Scope.GetAreas())
+	}
+	if r.Risk != nil {
+		b = binary.AppendUvarint(b, r.Risk.GetCallClass())
+		b = appendCosts(appendCosts(b, r.Risk.GetMargin()), r.Risk.GetGuess())
 	}
 	for _, l := range r.Limits {
 		b = binary.AppendUvarint(b, uint64(len(l.GetName())))
 		b = append(b, l.GetName()...)
-		b = binary.AppendUvarint(b, uint64(len(l.GetCosts())))
-		for _, c := range l.GetCosts() {
-			b = binary.AppendUvarint(b, uint64(len(c.GetDimension())))
-			b = append(b, c.GetDimension()...)
-			b = binary.AppendUvarint(b, c.GetAmount())
-		}
+		b = appendCosts(b, l.GetCosts())
 		b = binary.AppendUvarint(b, uint64(len(l.GetKey())))
 		b = append(b, l.GetKey()...)
 		b = binary.AppendVarint(b, l.GetSpacingMs())
 		b = binary.AppendUvarint(b, uint64(l.GetQuantity()))
+	}
+	return b
+}
+
+func appendCosts(b []byte, costs []*volleyv1.Cost) []byte {
+	b = binary.AppendUvarint(b, uint64(len(costs)))
+	for _, c := range costs {
+		b = binary.AppendUvarint(b, uint64(len(c.GetDimension())))
+		b = append(b, c.GetDimension()...)
+		b = binary.AppendUvarint(b, c.GetAmount())
 	}
 	return b
 }

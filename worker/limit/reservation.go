@@ -9,6 +9,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/sys/clock"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // Reservation is a permit whose time may still lie ahead.
@@ -90,6 +91,16 @@ func (p *Reservation) markCostFinal() {
 	p.client.mu.Lock()
 	defer p.client.unlockAndNotify()
 	p.client.settlePermits(p.kind, &p.block)
+}
+
+// reportMeasured tells the coordinator what the call of a permit with a risk has cost, if a budget depends on that.
+func (p *Reservation) reportMeasured(call *volleyv1.MeasuredCall) {
+	if !p.block.isBudgeted {
+		return
+	}
+	p.client.mu.Lock()
+	defer p.client.unlockAndNotify()
+	p.client.queueSignal(&pendingSignal{limit: p.kind.limits[0].GetName(), key: p.kind.limits[0].GetKey(), job: p.kind.job, measured: []*volleyv1.MeasuredCall{call}})
 }
 
 // Remaining returns how long the permit stays valid.

@@ -240,7 +240,7 @@ func (r *route) sendOnce(req *http.Request, b *requestBody, cost *requestCost, c
 	if err := r.sleepJitter(req.Context()); err != nil {
 		return nil, err
 	}
-	c := &upstreamCall{route: r, cost: cost, request: Request{Scope: r.scopeOf(req), Named: cost.named, Guessed: cost.guessed, Limits: []*volleyv1.LimitUse{
+	c := &upstreamCall{route: r, cost: cost, request: Request{Scope: r.scopeOf(req), Named: cost.named, Guessed: cost.guessed, Risk: cost.risk, Limits: []*volleyv1.LimitUse{
 		{Name: r.limit, Costs: cost.costs, Key: r.key, SpacingMs: r.spacing.Milliseconds()},
 	}}}
 	c.tries = call
@@ -287,7 +287,7 @@ func (r *route) costOf(req *http.Request, b *requestBody) (*requestCost, error) 
 		return nil, err
 	}
 	c := &requestCost{
-		costs: stated, named: len(stated) > 0, settings: r.requester.settingsOf(r.limit), path: r.limit + " " + path.Base(req.URL.Path),
+		costs: stated, named: len(stated) > 0, settings: r.requester.settingsOf(r.limit), sizeKey: fmt.Sprint(r.requester.Job, " ", r.limit, " ", path.Base(req.URL.Path)),
 		hasBody: !b.none, isLookup: r.limit == "" || tokenmeter.IsLookup(req.Method, req.URL.Path),
 	}
 	if c.hasBody && !c.isLookup {

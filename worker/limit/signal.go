@@ -31,6 +31,7 @@ type pendingSignal struct {
 	sent     clock.Moment
 	// Sent at most once:
 	less            []*volleyv1.Credit
+	measured        []*volleyv1.MeasuredCall
 	answers, errors latencySum
 }
 
@@ -64,6 +65,7 @@ func (s *pendingSignal) merge(o *pendingSignal) {
 	s.late += o.late
 	s.hold = max(s.hold, o.hold)
 	s.less = append(s.less, o.less...)
+	s.measured = append(s.measured, o.measured...)
 	s.answers.add(o.answers)
 	s.errors.add(o.errors)
 	for _, m := range o.more {
@@ -79,11 +81,11 @@ func (s *pendingSignal) merge(o *pendingSignal) {
 // isUrgent says whether the signal is worth a message of its own. Latencies alone wait for the next
 // one, which comes with the next request for permits.
 func (s *pendingSignal) isUrgent() bool {
-	return s.refusals+s.late > 0 || s.hold > 0 || len(s.more)+len(s.less) > 0
+	return s.refusals+s.late > 0 || s.hold > 0 || len(s.more)+len(s.less)+len(s.measured) > 0
 }
 
 func (s *pendingSignal) toProto(now clock.Moment) *volleyv1.LimitSignal {
-	m := &volleyv1.LimitSignal{Limit: s.limit, Key: s.key, Scope: s.scope, Job: s.job, Refusals: s.refusals, Reason: s.reason, Late: s.late, More: s.more, Less: s.less, Answers: s.answers.toProto(), Errors: s.errors.toProto()}
+	m := &volleyv1.LimitSignal{Limit: s.limit, Key: s.key, Scope: s.scope, Job: s.job, Refusals: s.refusals, Reason: s.reason, Late: s.late, More: s.more, Less: s.less, Measured: s.measured, Answers: s.answers.toProto(), Errors: s.errors.toProto()}
 	if s.hold > now {
 		m.HoldMs = int64((s.hold.Sub(now) + time.Millisecond - 1) / time.Millisecond)
 	}
@@ -124,11 +126,12 @@ func (q *signalQueue) acknowledge(sent clock.Moment) {
 	q.unanswered = slices.DeleteFunc(q.unanswered, func(s *pendingSignal) bool { return s.sent <= sent })
 }
 
-// requeueUnanswered is called when a stream has ended. It drops credits and latencies, which may have
+// requeueUnanswered is called when a stream has ended. It drops credits and measurements, which may have
 // arrived and must not count twice.
 func (q *signalQueue) requeueUnanswered() {
 	for _, s := range q.unanswered {
 		s.less, s.answers, s.errors = nil, latencySum{}, latencySum{}
+		s.measured = nil
 		if s.isUrgent() {
 			q.add(s)
 		}

@@ -164,11 +164,14 @@ func (c *upstreamCall) settleBilled(o outcome) {
 	c.cost.fillInOutput(&o)
 	if o.isWhole && !c.cost.named && c.cost.isMeasuredBy(o) {
 		total := o.usage.Total() // with input that the server has added, which the next request will have too
-		c.route.proxy.answerSizes.add(c.cost.path, max(o.usage.Output, total-min(total, c.cost.estimate.Input)))
+		c.route.proxy.answerSizes.add(c.cost.sizeKey, max(o.usage.Output, total-min(total, c.cost.estimate.Input)))
 	}
 	for _, s := range c.cost.correctionsFor(o, c.permit) {
 		s.Key = c.route.key
 		c.route.requester.sendSignal(c.route.limit, s)
+	}
+	if p, ok := c.permit.(*Reservation); ok && c.cost.risk != nil && o.isWhole {
+		p.reportMeasured(measureCall(c.cost, o))
 	}
 	c.route.requester.addToBill(c.route.limit, c.cost.billFor(o))
 }
