@@ -266,7 +266,7 @@ var indirectCalls = strings.Fields(`SubmitJob SubmitJobs PlanJob FindMissingBlob
 var otherCalls = strings.Fields(`
 	CreateToken ListTokens RevokeToken Join Renew RenewExpired BindAccount Revoke WhoAmI ListIdentities
 	ListNodes ListDevices ListTasks GetServerInfo DrainNode ResumeNode PreemptNode RemoveNode CordonDevice UncordonDevice
-	ListQueues PutQueue DeleteQueue ListLimits PutLimit DeleteLimit TakeAnswer PutAnswer ExpirePages MarkSequence ForgetAnswers Permit ListImages PullImage LoadImage RemoveImage
+	ListQueues PutQueue DeleteQueue ListLimits PutLimit DeleteLimit TakeAnswer PutAnswer ExpirePages MarkSequence BlameAnswers ForgetAnswer ForgetAnswers Permit ListImages PullImage LoadImage RemoveImage
 	ListCoordinators GetCoordinator AddCoordinator RemoveCoordinator TransferLeadership ListGossipKeys ChangeGossipKeys
 	RegisterDefinition GetDefinition ListDefinitions DeregisterDefinition
 	PutSchedule GetSchedule ListSchedules ListScheduleRuns PauseSchedule RunSchedule DeleteSchedule

@@ -127,6 +127,8 @@ func auditObject(m any) string {
 		return "jobs " + truncate(strings.Join(m.GetJobIds(), " "))
 	case *volleyv1.ForgetAnswersRequest:
 		return fmt.Sprintf("limit %s, all users: %t", truncate(m.GetLimit()), m.GetAllUsers())
+	case *volleyv1.ForgetAnswerRequest:
+		return fmt.Sprintf("limit %s, answer %s, all users: %t", truncate(m.GetLimit()), truncate(m.GetAnswer()), m.GetAllUsers())
 	case *volleyv1.UpdateJobRequest:
 		return describeUpdate(m)
 	case *volleyv1.PinJobRequest:

@@ -93,6 +93,8 @@ var accessRules = map[string]accessRule{
 	volleyv1.AnswerService_PutAnswer_FullMethodName:     {worker: true, local: true},
 	volleyv1.AnswerService_ExpirePages_FullMethodName:   {worker: true, local: true},
 	volleyv1.AnswerService_MarkSequence_FullMethodName:  {worker: true, local: true},
+	volleyv1.AnswerService_BlameAnswers_FullMethodName:  {worker: true, local: true},
+	volleyv1.AnswerService_ForgetAnswer_FullMethodName:  {minRole: pki.Submitter, writes: true},
 	volleyv1.AnswerService_ForgetAnswers_FullMethodName: {minRole: pki.Submitter, writes: true},
 
 	volleyv1.StoreService_GetObject_FullMethodName:     {worker: true, local: true},

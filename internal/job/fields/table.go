@@ -60,6 +60,7 @@ var table = []message{
 		{"deadline", 8, coordinator, 0, "deadline"},
 		{"limits", 6, nobody, public, "limits"},
 		{"start_rate", 11, both, public, "rate"},
+		{"renews_answers", 11, coordinator, 0, "renewAnswers"},
 		{"proxy", 10, both, 0, "proxy"},
 		{"checkpoint", 6, nobody, public | identity, "checkpoint"},
 		{"secrets", 7, worker, public, "secrets"},

@@ -380,14 +380,18 @@ type StoredAnswer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The last caller in each of the last jobs that got it, the newest first.
 	Callers []*Caller `protobuf:"bytes,1,rep,name=callers,proto3" json:"callers,omitempty"`
-	Sealed  []byte    `protobuf:"bytes,2,opt,name=sealed,proto3" json:"sealed,omitempty"`
+	// Empty: it was forgotten, and holds its place for the next answer.
+	Sealed []byte `protobuf:"bytes,2,opt,name=sealed,proto3" json:"sealed,omitempty"`
 	// For a GET: the version that its URL had before the server was asked.
 	UrlVersion uint64 `protobuf:"fixed64,3,opt,name=url_version,json=urlVersion,proto3" json:"url_version,omitempty"`
 	// The GET has had several answers within one try, as a scroll cursor has, or
 	// has led to such a GET. Its server is always asked.
 	InSequence bool `protobuf:"varint,4,opt,name=in_sequence,json=inSequence,proto3" json:"in_sequence,omitempty"`
 	// When a GET's answer was put, in Unix milliseconds. 0: the object's own time.
-	PutAt         int64 `protobuf:"varint,5,opt,name=put_at,json=putAt,proto3" json:"put_at,omitempty"`
+	PutAt int64 `protobuf:"varint,5,opt,name=put_at,json=putAt,proto3" json:"put_at,omitempty"`
+	// For each of the last jobs, the newest first: the records that have failed
+	// right after this answer, or may have. `call` and `has_left` are not set.
+	Failures      []*Caller `protobuf:"bytes,6,rep,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -455,6 +459,13 @@ func (x *StoredAnswer) GetPutAt() int64 {
 		return x.PutAt
 	}
 	return 0
+}
+
+func (x *StoredAnswer) GetFailures() []*Caller {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
 }
 
 // WrittenURL is an object in the store. A URL without one has the version 0.
@@ -970,6 +981,265 @@ func (x *MarkSequenceResponse) GetChanged() []uint32 {
 	return nil
 }
 
+// BlamedAnswer is an answer that a program could not use.
+type BlamedAnswer struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Key   *AnswerKey             `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// As ForgetAnswerRequest.answer. An answer that is gone is skipped.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// The records that have failed; at most 64 runs.
+	Failed        []*Handout `protobuf:"bytes,3,rep,name=failed,proto3" json:"failed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BlamedAnswer) Reset() {
+	*x = BlamedAnswer{}
+	mi := &file_volley_v1_answer_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BlamedAnswer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BlamedAnswer) ProtoMessage() {}
+
+func (x *BlamedAnswer) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_answer_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BlamedAnswer.ProtoReflect.Descriptor instead.
+func (*BlamedAnswer) Descriptor() ([]byte, []int) {
+	return file_volley_v1_answer_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *BlamedAnswer) GetKey() *AnswerKey {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *BlamedAnswer) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *BlamedAnswer) GetFailed() []*Handout {
+	if x != nil {
+		return x.Failed
+	}
+	return nil
+}
+
+type BlameAnswersRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Job   uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	// At most 64.
+	Answers       []*BlamedAnswer `protobuf:"bytes,2,rep,name=answers,proto3" json:"answers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BlameAnswersRequest) Reset() {
+	*x = BlameAnswersRequest{}
+	mi := &file_volley_v1_answer_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BlameAnswersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BlameAnswersRequest) ProtoMessage() {}
+
+func (x *BlameAnswersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_answer_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BlameAnswersRequest.ProtoReflect.Descriptor instead.
+func (*BlameAnswersRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_answer_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *BlameAnswersRequest) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *BlameAnswersRequest) GetAnswers() []*BlamedAnswer {
+	if x != nil {
+		return x.Answers
+	}
+	return nil
+}
+
+type BlameAnswersResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BlameAnswersResponse) Reset() {
+	*x = BlameAnswersResponse{}
+	mi := &file_volley_v1_answer_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BlameAnswersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BlameAnswersResponse) ProtoMessage() {}
+
+func (x *BlameAnswersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_answer_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BlameAnswersResponse.ProtoReflect.Descriptor instead.
+func (*BlameAnswersResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_answer_proto_rawDescGZIP(), []int{17}
+}
+
+type ForgetAnswerRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Limit string                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
+	// The name by which a failure calls it: 20 hexadecimal digits, from its
+	// request and its content.
+	Answer string `protobuf:"bytes,2,opt,name=answer,proto3" json:"answer,omitempty"`
+	// For operators: whichever user has it.
+	AllUsers      bool `protobuf:"varint,3,opt,name=all_users,json=allUsers,proto3" json:"all_users,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForgetAnswerRequest) Reset() {
+	*x = ForgetAnswerRequest{}
+	mi := &file_volley_v1_answer_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForgetAnswerRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForgetAnswerRequest) ProtoMessage() {}
+
+func (x *ForgetAnswerRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_answer_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForgetAnswerRequest.ProtoReflect.Descriptor instead.
+func (*ForgetAnswerRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_answer_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *ForgetAnswerRequest) GetLimit() string {
+	if x != nil {
+		return x.Limit
+	}
+	return ""
+}
+
+func (x *ForgetAnswerRequest) GetAnswer() string {
+	if x != nil {
+		return x.Answer
+	}
+	return ""
+}
+
+func (x *ForgetAnswerRequest) GetAllUsers() bool {
+	if x != nil {
+		return x.AllUsers
+	}
+	return false
+}
+
+type ForgetAnswerResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bytes         int64                  `protobuf:"varint,1,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForgetAnswerResponse) Reset() {
+	*x = ForgetAnswerResponse{}
+	mi := &file_volley_v1_answer_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForgetAnswerResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForgetAnswerResponse) ProtoMessage() {}
+
+func (x *ForgetAnswerResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_answer_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForgetAnswerResponse.ProtoReflect.Descriptor instead.
+func (*ForgetAnswerResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_answer_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *ForgetAnswerResponse) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
 type ForgetAnswersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Limit string                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -983,7 +1253,7 @@ type ForgetAnswersRequest struct {
 
 func (x *ForgetAnswersRequest) Reset() {
 	*x = ForgetAnswersRequest{}
-	mi := &file_volley_v1_answer_proto_msgTypes[15]
+	mi := &file_volley_v1_answer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -995,7 +1265,7 @@ func (x *ForgetAnswersRequest) String() string {
 func (*ForgetAnswersRequest) ProtoMessage() {}
 
 func (x *ForgetAnswersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_answer_proto_msgTypes[15]
+	mi := &file_volley_v1_answer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1008,7 +1278,7 @@ func (x *ForgetAnswersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetAnswersRequest.ProtoReflect.Descriptor instead.
 func (*ForgetAnswersRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_answer_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_answer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ForgetAnswersRequest) GetLimit() string {
@@ -1042,7 +1312,7 @@ type ForgetAnswersResponse struct {
 
 func (x *ForgetAnswersResponse) Reset() {
 	*x = ForgetAnswersResponse{}
-	mi := &file_volley_v1_answer_proto_msgTypes[16]
+	mi := &file_volley_v1_answer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1054,7 +1324,7 @@ func (x *ForgetAnswersResponse) String() string {
 func (*ForgetAnswersResponse) ProtoMessage() {}
 
 func (x *ForgetAnswersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_answer_proto_msgTypes[16]
+	mi := &file_volley_v1_answer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1067,7 +1337,7 @@ func (x *ForgetAnswersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetAnswersResponse.ProtoReflect.Descriptor instead.
 func (*ForgetAnswersResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_answer_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_answer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ForgetAnswersResponse) GetAnswers() uint64 {
@@ -1119,7 +1389,7 @@ const file_volley_v1_answer_proto_rawDesc = "" +
 	"\x06header\x18\x02 \x01(\fR\x06header\x12\x12\n" +
 	"\x04body\x18\x03 \x01(\fR\x04body\x12 \n" +
 	"\fis_of_cursor\x18\x04 \x01(\bR\n" +
-	"isOfCursor\"\xac\x01\n" +
+	"isOfCursor\"\xdb\x01\n" +
 	"\fStoredAnswer\x12+\n" +
 	"\acallers\x18\x01 \x03(\v2\x11.volley.v1.CallerR\acallers\x12\x16\n" +
 	"\x06sealed\x18\x02 \x01(\fR\x06sealed\x12\x1f\n" +
@@ -1127,7 +1397,8 @@ const file_volley_v1_answer_proto_rawDesc = "" +
 	"urlVersion\x12\x1f\n" +
 	"\vin_sequence\x18\x04 \x01(\bR\n" +
 	"inSequence\x12\x15\n" +
-	"\x06put_at\x18\x05 \x01(\x03R\x05putAt\"?\n" +
+	"\x06put_at\x18\x05 \x01(\x03R\x05putAt\x12-\n" +
+	"\bfailures\x18\x06 \x03(\v2\x11.volley.v1.CallerR\bfailures\"?\n" +
 	"\n" +
 	"WrittenURL\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x06R\aversion\x12\x17\n" +
@@ -1164,20 +1435,36 @@ const file_volley_v1_answer_proto_rawDesc = "" +
 	"\vin_sequence\x18\x04 \x01(\bR\n" +
 	"inSequence\"0\n" +
 	"\x14MarkSequenceResponse\x12\x18\n" +
-	"\achanged\x18\x01 \x03(\rR\achanged\"m\n" +
+	"\achanged\x18\x01 \x03(\rR\achanged\"v\n" +
+	"\fBlamedAnswer\x12&\n" +
+	"\x03key\x18\x01 \x01(\v2\x14.volley.v1.AnswerKeyR\x03key\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12*\n" +
+	"\x06failed\x18\x03 \x03(\v2\x12.volley.v1.HandoutR\x06failed\"Z\n" +
+	"\x13BlameAnswersRequest\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\x04R\x03job\x121\n" +
+	"\aanswers\x18\x02 \x03(\v2\x17.volley.v1.BlamedAnswerR\aanswers\"\x16\n" +
+	"\x14BlameAnswersResponse\"`\n" +
+	"\x13ForgetAnswerRequest\x12\x14\n" +
+	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x16\n" +
+	"\x06answer\x18\x02 \x01(\tR\x06answer\x12\x1b\n" +
+	"\tall_users\x18\x03 \x01(\bR\ballUsers\",\n" +
+	"\x14ForgetAnswerResponse\x12\x14\n" +
+	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\"m\n" +
 	"\x14ForgetAnswersRequest\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\"\n" +
 	"\rolder_than_ms\x18\x02 \x01(\x03R\volderThanMs\x12\x1b\n" +
 	"\tall_users\x18\x03 \x01(\bR\ballUsers\"G\n" +
 	"\x15ForgetAnswersResponse\x12\x18\n" +
 	"\aanswers\x18\x01 \x01(\x04R\aanswers\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x03R\x05bytes2\xae\x03\n" +
+	"\x05bytes\x18\x02 \x01(\x03R\x05bytes2\xd5\x04\n" +
 	"\rAnswerService\x12N\n" +
 	"\n" +
 	"TakeAnswer\x12\x1c.volley.v1.TakeAnswerRequest\x1a\x1d.volley.v1.TakeAnswerResponse\"\x03\x90\x02\x02\x12K\n" +
 	"\tPutAnswer\x12\x1b.volley.v1.PutAnswerRequest\x1a\x1c.volley.v1.PutAnswerResponse\"\x03\x90\x02\x02\x12Q\n" +
 	"\vExpirePages\x12\x1d.volley.v1.ExpirePagesRequest\x1a\x1e.volley.v1.ExpirePagesResponse\"\x03\x90\x02\x02\x12T\n" +
-	"\fMarkSequence\x12\x1e.volley.v1.MarkSequenceRequest\x1a\x1f.volley.v1.MarkSequenceResponse\"\x03\x90\x02\x02\x12W\n" +
+	"\fMarkSequence\x12\x1e.volley.v1.MarkSequenceRequest\x1a\x1f.volley.v1.MarkSequenceResponse\"\x03\x90\x02\x02\x12T\n" +
+	"\fBlameAnswers\x12\x1e.volley.v1.BlameAnswersRequest\x1a\x1f.volley.v1.BlameAnswersResponse\"\x03\x90\x02\x02\x12O\n" +
+	"\fForgetAnswer\x12\x1e.volley.v1.ForgetAnswerRequest\x1a\x1f.volley.v1.ForgetAnswerResponse\x12W\n" +
 	"\rForgetAnswers\x12\x1f.volley.v1.ForgetAnswersRequest\x1a .volley.v1.ForgetAnswersResponse\"\x03\x90\x02\x02B9Z7github.com/volley-batch/volley/proto/volley/v1;volleyv1b\x06proto3"
 
 var (
@@ -1192,7 +1479,7 @@ func file_volley_v1_answer_proto_rawDescGZIP() []byte {
 	return file_volley_v1_answer_proto_rawDescData
 }
 
-var file_volley_v1_answer_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_volley_v1_answer_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_volley_v1_answer_proto_goTypes = []any{
 	(*AnswerKeeping)(nil),         // 0: volley.v1.AnswerKeeping
 	(*Handout)(nil),               // 1: volley.v1.Handout
@@ -1209,31 +1496,44 @@ var file_volley_v1_answer_proto_goTypes = []any{
 	(*ExpirePagesResponse)(nil),   // 12: volley.v1.ExpirePagesResponse
 	(*MarkSequenceRequest)(nil),   // 13: volley.v1.MarkSequenceRequest
 	(*MarkSequenceResponse)(nil),  // 14: volley.v1.MarkSequenceResponse
-	(*ForgetAnswersRequest)(nil),  // 15: volley.v1.ForgetAnswersRequest
-	(*ForgetAnswersResponse)(nil), // 16: volley.v1.ForgetAnswersResponse
+	(*BlamedAnswer)(nil),          // 15: volley.v1.BlamedAnswer
+	(*BlameAnswersRequest)(nil),   // 16: volley.v1.BlameAnswersRequest
+	(*BlameAnswersResponse)(nil),  // 17: volley.v1.BlameAnswersResponse
+	(*ForgetAnswerRequest)(nil),   // 18: volley.v1.ForgetAnswerRequest
+	(*ForgetAnswerResponse)(nil),  // 19: volley.v1.ForgetAnswerResponse
+	(*ForgetAnswersRequest)(nil),  // 20: volley.v1.ForgetAnswersRequest
+	(*ForgetAnswersResponse)(nil), // 21: volley.v1.ForgetAnswersResponse
 }
 var file_volley_v1_answer_proto_depIdxs = []int32{
 	1,  // 0: volley.v1.Caller.handouts:type_name -> volley.v1.Handout
 	2,  // 1: volley.v1.StoredAnswer.callers:type_name -> volley.v1.Caller
-	3,  // 2: volley.v1.TakeAnswerRequest.key:type_name -> volley.v1.AnswerKey
-	2,  // 3: volley.v1.TakeAnswerRequest.caller:type_name -> volley.v1.Caller
-	3,  // 4: volley.v1.PutAnswerRequest.key:type_name -> volley.v1.AnswerKey
-	2,  // 5: volley.v1.PutAnswerRequest.caller:type_name -> volley.v1.Caller
-	7,  // 6: volley.v1.AnswerService.TakeAnswer:input_type -> volley.v1.TakeAnswerRequest
-	9,  // 7: volley.v1.AnswerService.PutAnswer:input_type -> volley.v1.PutAnswerRequest
-	11, // 8: volley.v1.AnswerService.ExpirePages:input_type -> volley.v1.ExpirePagesRequest
-	13, // 9: volley.v1.AnswerService.MarkSequence:input_type -> volley.v1.MarkSequenceRequest
-	15, // 10: volley.v1.AnswerService.ForgetAnswers:input_type -> volley.v1.ForgetAnswersRequest
-	8,  // 11: volley.v1.AnswerService.TakeAnswer:output_type -> volley.v1.TakeAnswerResponse
-	10, // 12: volley.v1.AnswerService.PutAnswer:output_type -> volley.v1.PutAnswerResponse
-	12, // 13: volley.v1.AnswerService.ExpirePages:output_type -> volley.v1.ExpirePagesResponse
-	14, // 14: volley.v1.AnswerService.MarkSequence:output_type -> volley.v1.MarkSequenceResponse
-	16, // 15: volley.v1.AnswerService.ForgetAnswers:output_type -> volley.v1.ForgetAnswersResponse
-	11, // [11:16] is the sub-list for method output_type
-	6,  // [6:11] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	2,  // 2: volley.v1.StoredAnswer.failures:type_name -> volley.v1.Caller
+	3,  // 3: volley.v1.TakeAnswerRequest.key:type_name -> volley.v1.AnswerKey
+	2,  // 4: volley.v1.TakeAnswerRequest.caller:type_name -> volley.v1.Caller
+	3,  // 5: volley.v1.PutAnswerRequest.key:type_name -> volley.v1.AnswerKey
+	2,  // 6: volley.v1.PutAnswerRequest.caller:type_name -> volley.v1.Caller
+	3,  // 7: volley.v1.BlamedAnswer.key:type_name -> volley.v1.AnswerKey
+	1,  // 8: volley.v1.BlamedAnswer.failed:type_name -> volley.v1.Handout
+	15, // 9: volley.v1.BlameAnswersRequest.answers:type_name -> volley.v1.BlamedAnswer
+	7,  // 10: volley.v1.AnswerService.TakeAnswer:input_type -> volley.v1.TakeAnswerRequest
+	9,  // 11: volley.v1.AnswerService.PutAnswer:input_type -> volley.v1.PutAnswerRequest
+	11, // 12: volley.v1.AnswerService.ExpirePages:input_type -> volley.v1.ExpirePagesRequest
+	13, // 13: volley.v1.AnswerService.MarkSequence:input_type -> volley.v1.MarkSequenceRequest
+	16, // 14: volley.v1.AnswerService.BlameAnswers:input_type -> volley.v1.BlameAnswersRequest
+	18, // 15: volley.v1.AnswerService.ForgetAnswer:input_type -> volley.v1.ForgetAnswerRequest
+	20, // 16: volley.v1.AnswerService.ForgetAnswers:input_type -> volley.v1.ForgetAnswersRequest
+	8,  // 17: volley.v1.AnswerService.TakeAnswer:output_type -> volley.v1.TakeAnswerResponse
+	10, // 18: volley.v1.AnswerService.PutAnswer:output_type -> volley.v1.PutAnswerResponse
+	12, // 19: volley.v1.AnswerService.ExpirePages:output_type -> volley.v1.ExpirePagesResponse
+	14, // 20: volley.v1.AnswerService.MarkSequence:output_type -> volley.v1.MarkSequenceResponse
+	17, // 21: volley.v1.AnswerService.BlameAnswers:output_type -> volley.v1.BlameAnswersResponse
+	19, // 22: volley.v1.AnswerService.ForgetAnswer:output_type -> volley.v1.ForgetAnswerResponse
+	21, // 23: volley.v1.AnswerService.ForgetAnswers:output_type -> volley.v1.ForgetAnswersResponse
+	17, // [17:24] is the sub-list for method output_type
+	10, // [10:17] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_answer_proto_init() }
@@ -1250,7 +1550,7 @@ func file_volley_v1_answer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_answer_proto_rawDesc), len(file_volley_v1_answer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

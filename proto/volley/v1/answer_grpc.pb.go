@@ -23,6 +23,8 @@ const (
 	AnswerService_PutAnswer_FullMethodName     = "/volley.v1.AnswerService/PutAnswer"
 	AnswerService_ExpirePages_FullMethodName   = "/volley.v1.AnswerService/ExpirePages"
 	AnswerService_MarkSequence_FullMethodName  = "/volley.v1.AnswerService/MarkSequence"
+	AnswerService_BlameAnswers_FullMethodName  = "/volley.v1.AnswerService/BlameAnswers"
+	AnswerService_ForgetAnswer_FullMethodName  = "/volley.v1.AnswerService/ForgetAnswer"
 	AnswerService_ForgetAnswers_FullMethodName = "/volley.v1.AnswerService/ForgetAnswers"
 )
 
@@ -43,6 +45,12 @@ type AnswerServiceClient interface {
 	ExpirePages(ctx context.Context, in *ExpirePagesRequest, opts ...grpc.CallOption) (*ExpirePagesResponse, error)
 	// For workers: sets StoredAnswer.in_sequence, and returns when that is durable.
 	MarkSequence(ctx context.Context, in *MarkSequenceRequest, opts ...grpc.CallOption) (*MarkSequenceResponse, error)
+	// For workers: adds to StoredAnswer.failures, and returns when that is durable.
+	BlameAnswers(ctx context.Context, in *BlameAnswersRequest, opts ...grpc.CallOption) (*BlameAnswersResponse, error)
+	// Deletes one answer of the caller. NOT_FOUND: the caller has none of that
+	// name. It is no field of ForgetAnswers, which an older coordinator would
+	// ignore, and so delete all.
+	ForgetAnswer(ctx context.Context, in *ForgetAnswerRequest, opts ...grpc.CallOption) (*ForgetAnswerResponse, error)
 	// Deletes answers of the caller, also those of a deleted limit.
 	ForgetAnswers(ctx context.Context, in *ForgetAnswersRequest, opts ...grpc.CallOption) (*ForgetAnswersResponse, error)
 }
@@ -95,6 +103,26 @@ func (c *answerServiceClient) MarkSequence(ctx context.Context, in *MarkSequence
 	return out, nil
 }
 
+func (c *answerServiceClient) BlameAnswers(ctx context.Context, in *BlameAnswersRequest, opts ...grpc.CallOption) (*BlameAnswersResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BlameAnswersResponse)
+	err := c.cc.Invoke(ctx, AnswerService_BlameAnswers_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *answerServiceClient) ForgetAnswer(ctx context.Context, in *ForgetAnswerRequest, opts ...grpc.CallOption) (*ForgetAnswerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ForgetAnswerResponse)
+	err := c.cc.Invoke(ctx, AnswerService_ForgetAnswer_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *answerServiceClient) ForgetAnswers(ctx context.Context, in *ForgetAnswersRequest, opts ...grpc.CallOption) (*ForgetAnswersResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ForgetAnswersResponse)
@@ -122,6 +150,12 @@ type AnswerServiceServer interface {
 	ExpirePages(context.Context, *ExpirePagesRequest) (*ExpirePagesResponse, error)
 	// For workers: sets StoredAnswer.in_sequence, and returns when that is durable.
 	MarkSequence(context.Context, *MarkSequenceRequest) (*MarkSequenceResponse, error)
+	// For workers: adds to StoredAnswer.failures, and returns when that is durable.
+	BlameAnswers(context.Context, *BlameAnswersRequest) (*BlameAnswersResponse, error)
+	// Deletes one answer of the caller. NOT_FOUND: the caller has none of that
+	// name. It is no field of ForgetAnswers, which an older coordinator would
+	// ignore, and so delete all.
+	ForgetAnswer(context.Context, *ForgetAnswerRequest) (*ForgetAnswerResponse, error)
 	// Deletes answers of the caller, also those of a deleted limit.
 	ForgetAnswers(context.Context, *ForgetAnswersRequest) (*ForgetAnswersResponse, error)
 	mustEmbedUnimplementedAnswerServiceServer()
@@ -145,6 +179,12 @@ func (UnimplementedAnswerServiceServer) ExpirePages(context.Context, *ExpirePage
 }
 func (UnimplementedAnswerServiceServer) MarkSequence(context.Context, *MarkSequenceRequest) (*MarkSequenceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method MarkSequence not implemented")
+}
+func (UnimplementedAnswerServiceServer) BlameAnswers(context.Context, *BlameAnswersRequest) (*BlameAnswersResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method BlameAnswers not implemented")
+}
+func (UnimplementedAnswerServiceServer) ForgetAnswer(context.Context, *ForgetAnswerRequest) (*ForgetAnswerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ForgetAnswer not implemented")
 }
 func (UnimplementedAnswerServiceServer) ForgetAnswers(context.Context, *ForgetAnswersRequest) (*ForgetAnswersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ForgetAnswers not implemented")
@@ -242,6 +282,42 @@ func _AnswerService_MarkSequence_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AnswerService_BlameAnswers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BlameAnswersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AnswerServiceServer).BlameAnswers(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AnswerService_BlameAnswers_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AnswerServiceServer).BlameAnswers(ctx, req.(*BlameAnswersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AnswerService_ForgetAnswer_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ForgetAnswerRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AnswerServiceServer).ForgetAnswer(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AnswerService_ForgetAnswer_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AnswerServiceServer).ForgetAnswer(ctx, req.(*ForgetAnswerRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _AnswerService_ForgetAnswers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ForgetAnswersRequest)
 	if err := dec(in); err != nil {
@@ -282,6 +358,14 @@ var AnswerService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "MarkSequence",
 			Handler:    _AnswerService_MarkSequence_Handler,
+		},
+		{
+			MethodName: "BlameAnswers",
+			Handler:    _AnswerService_BlameAnswers_Handler,
+		},
+		{
+			MethodName: "ForgetAnswer",
+			Handler:    _AnswerService_ForgetAnswer_Handler,
 		},
 		{
 			MethodName: "ForgetAnswers",

@@ -754,8 +754,12 @@ type JobSpec struct {
 	// The data loaders of a Python program that handles SIGTERM get that signal only
 	// when the program has ended. Older workers, macOS and batch scripts ignore it.
 	// Not part of the identity of a point.
-	SpareLoaders bool          `protobuf:"varint,1190,opt,name=spare_loaders,json=spareLoaders,proto3" json:"spare_loaders,omitempty"`
-	DependsOn    []*Dependency `protobuf:"bytes,12,rep,name=depends_on,json=dependsOn,proto3" json:"depends_on,omitempty"`
+	SpareLoaders bool `protobuf:"varint,1190,opt,name=spare_loaders,json=spareLoaders,proto3" json:"spare_loaders,omitempty"`
+	// A record that has failed on a kept answer gets a new one when it runs again,
+	// provided that the program has succeeded for another. Tasks on older workers
+	// blame no answer. Not part of the identity of a point.
+	RenewsAnswers bool          `protobuf:"varint,1640,opt,name=renews_answers,json=renewsAnswers,proto3" json:"renews_answers,omitempty"`
+	DependsOn     []*Dependency `protobuf:"bytes,12,rep,name=depends_on,json=dependsOn,proto3" json:"depends_on,omitempty"`
 	// Set until the job is completed.
 	Deferred *Deferred `protobuf:"bytes,110,opt,name=deferred,proto3" json:"deferred,omitempty"`
 	Metric   *Metric   `protobuf:"bytes,13,opt,name=metric,proto3" json:"metric,omitempty"`
@@ -1110,6 +1114,13 @@ func (x *JobSpec) GetGraceMs() int64 {
 func (x *JobSpec) GetSpareLoaders() bool {
 	if x != nil {
 		return x.SpareLoaders
+	}
+	return false
+}
+
+func (x *JobSpec) GetRenewsAnswers() bool {
+	if x != nil {
+		return x.RenewsAnswers
 	}
 	return false
 }
@@ -8542,7 +8553,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\x98 \n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x14volley/v1/bill.proto\x1a\x18volley/v1/calendar.proto\x1a\x15volley/v1/cause.proto\x1a\x19volley/v1/companion.proto\x1a\x1bvolley/v1/environment.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x19volley/v1/job_input.proto\x1a\x15volley/v1/limit.proto\x1a\x16volley/v1/metric.proto\x1a\x19volley/v1/node_fact.proto\x1a\x16volley/v1/notify.proto\x1a\x16volley/v1/output.proto\x1a\x15volley/v1/parts.proto\x1a\x1avolley/v1/provenance.proto\x1a\x15volley/v1/reads.proto\x1a\x16volley/v1/sbatch.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x19volley/v1/submitter.proto\x1a\x17volley/v1/summary.proto\x1a\x13volley/v1/tag.proto\x1a\x14volley/v1/wait.proto\"\xc6 \n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\vdescription\x18\xa2\a \x01(\tB\x04\x80\xd3\x18\tR\vdescription\x123\n" +
@@ -8566,7 +8577,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x12silence_timeout_ms\x18\xdc\v \x01(\x03B\x04\x80\xd3\x18\n" +
 	"R\x10silenceTimeoutMs\x12\x19\n" +
 	"\bgrace_ms\x18\v \x01(\x03R\agraceMs\x12*\n" +
-	"\rspare_loaders\x18\xa6\t \x01(\bB\x04\x80\xd3\x18\vR\fspareLoaders\x124\n" +
+	"\rspare_loaders\x18\xa6\t \x01(\bB\x04\x80\xd3\x18\vR\fspareLoaders\x12,\n" +
+	"\x0erenews_answers\x18\xe8\f \x01(\bB\x04\x80\xd3\x18\vR\rrenewsAnswers\x124\n" +
 	"\n" +
 	"depends_on\x18\f \x03(\v2\x15.volley.v1.DependencyR\tdependsOn\x125\n" +
 	"\bdeferred\x18n \x01(\v2\x13.volley.v1.DeferredB\x04\x80\xd3\x18\bR\bdeferred\x12)\n" +
