@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/job/flow"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -48,7 +49,12 @@ type graphEdge struct {
 	isFailure bool
 }
 
-func stepClass(s *volleyv1.StepStatus) string { return strings.ToLower(render.Enum(s.GetState())) }
+func stepClass(s *volleyv1.StepStatus) string {
+	if bill.HasKeptFromStarting(s) {
+		return "skipped"
+	}
+	return strings.ToLower(render.Enum(s.GetState()))
+}
 
 // assignColumns ignores edges from steps that are not among these.
 func assignColumns(steps []*volleyv1.StepStatus) [][]*graphSlot {

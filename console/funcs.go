@@ -29,6 +29,7 @@ func templateFuncs(l *language) template.FuncMap {
 		"time":     formatTime,
 		"done":     render.StepsDone,
 		"outcome":  stepOutcome,
+		"notRun":   bill.HasKeptFromStarting,
 		"repaired": isRepaired,
 		"zone":     localZone,
 		"exact":    formatExact,

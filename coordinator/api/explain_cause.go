@@ -12,6 +12,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/job/flow"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -124,7 +125,11 @@ func (f *causeFinder) blockingJobOf(step uint64) *state.Job {
 
 // stepsBlockingFlow leaves out steps without a job: the flow's own reason says all about them.
 func (f *causeFinder) stepsBlockingFlow() (list []uint64) {
+	isStoppedAtBudget := f.described.Terminal() && f.described.Proto().GetBill().GetStoppedAtBudget()
 	for i, s := range f.steps {
+		if isStoppedAtBudget && bill.IsStopReason(s.GetReason()) {
+			continue // its job would only repeat the flow's reason
+		}
 		if f.blockingJobOf(uint64(i)) != nil && !s.GetTolerated() && (s.GetState() == flow.Failed) == f.described.Terminal() {
 			list = append(list, uint64(i))
 		}

@@ -250,7 +250,7 @@ func (p *permitService) updateBudget(j *state.Job, hasEnded bool) {
 }
 
 func runOf(j *state.Job) permit.Run {
-	run := permit.Run{Job: j.ID, Budget: j.Spec.GetBudget()}
+	run := permit.Run{Job: j.ID, Budget: j.Spec.GetBudget(), Stop: j.FlowRun().GetStop()}
 	run.Bill, run.Earlier = state.BillOfRun(j)
 	return run
 }
@@ -258,7 +258,12 @@ func runOf(j *state.Job) permit.Run {
 // stopAtBudget ends a job. If that fails, the authority asks again.
 func (p *permitService) stopAtBudget(stop permit.Stop) {
 	cancel := &journalv1.Cancel{Job: stop.Job, Reason: stop.Reason, Terminate: stop.Terminate, KeepReasons: true}
-	if _, err := p.engine.Do(context.Background(), &journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: cancel}}); err != nil {
+	var entry *journalv1.Entry
+	err := p.engine.View(context.Background(), func(st *state.State) { entry = state.EntryOfBudgetStop(st, cancel, stop.DeniedJob) })
+	if err == nil && entry != nil {
+		_, err = p.engine.Do(context.Background(), entry)
+	}
+	if err != nil {
 		p.log.Warn("cannot stop a job at its budget; it gets no permits", "job", stop.Job, "error", err)
 	}
 }

@@ -4,6 +4,7 @@ package permit
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/bill"
@@ -59,8 +60,10 @@ func (s *spending) asSingleBound(i int) *volleyv1.Budget {
 
 // Stop asks to end a job at its budget.
 type Stop struct {
-	Job    uint64
-	Reason string
+	Job uint64
+	// DeniedJob waits for a permit that does not fit. It is Job, or runs a task of it. 0: none does.
+	DeniedJob uint64
+	Reason    string
 	// Terminate is false if only the start of a task was denied. The tasks that run have their permits, and may finish.
 	Terminate bool
 }
@@ -79,6 +82,9 @@ type runBudget struct {
 	changedAt clock.Moment
 	// terminatedAt and cancelledAt are when those stops were last asked for; 0: never.
 	terminatedAt, cancelledAt clock.Moment
+	// deniedJobs have been named in a stop. A flow may outlive its first one, and start further steps.
+	deniedJobs map[uint64]bool
+	cleansUp   bool // see Run.Stop
 }
 
 // used returns what is spent of the bound at a position, with the estimates of the calls in flight.
@@ -114,6 +120,12 @@ func (b *runBudget) isCharged(price spending) bool {
 	return false
 }
 
+// isFree reports whether a request cannot be charged, even afterwards: only money is bounded, and its limits have no prices.
+func (b *runBudget) isFree(w *request) bool {
+	hasPrices := func(u limitUse) bool { return len(u.limit.ledgerOwner().spec.GetPrices()) > 0 }
+	return b.bounds[spentTokens] == 0 && b.bounds[spentRequests] == 0 && !slices.ContainsFunc(w.uses, hasPrices)
+}
+
 // isFinal reports whether no refund is expected any more.
 func (b *runBudget) isFinal(now clock.Moment) bool {
 	if len(b.unsettled) > 0 {
@@ -123,16 +135,18 @@ func (b *runBudget) isFinal(now clock.Moment) bool {
 }
 
 // stopFor returns the stop that is due because a permit does not fit, or nil.
-func (b *runBudget) stopFor(now clock.Moment, price spending, startsTask bool) *Stop {
+func (b *runBudget) stopFor(now clock.Moment, price spending, w *request) *Stop {
 	askedAt := &b.terminatedAt
-	if startsTask {
+	if w.startsTask {
 		askedAt = &b.cancelledAt
 	}
 	wasJustAsked := *askedAt != 0 && now.Sub(*askedAt) < stopRepeatTime
-	if wasJustAsked || !b.isFinal(now) {
+	isFurtherStep := b.cleansUp && !b.deniedJobs[w.job]
+	if (wasJustAsked && !isFurtherStep) || !b.isFinal(now) {
 		return nil
 	}
 	*askedAt = now
+	b.deniedJobs[w.job] = true
 	_, i := b.countAffordable(price)
-	return &Stop{Job: b.job, Reason: bill.StopReason(b.bounds.asSingleBound(i), price.asSingleBound(i)), Terminate: !startsTask}
+	return &Stop{Job: b.job, DeniedJob: w.job, Reason: bill.StopReason(b.bounds.asSingleBound(i), price.asSingleBound(i)), Terminate: !w.startsTask}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -31,7 +32,7 @@ func costingCents(limit string, cents uint64) *volleyv1.LimitUse {
 
 func TestRunStopsOnlyWhenNoRefundIsExpected(t *testing.T) {
 	t.Parallel()
-	stop := []Stop{{Job: 1, Reason: "Stopped at the run's budget of 1.00: the next request may need 0.40", Terminate: true}}
+	stop := []Stop{{Job: 1, DeniedJob: 3, Reason: "Stopped at the run's budget of 1.00: the next request may need 0.40", Terminate: true}}
 	refund := []*volleyv1.LimitSignal{{Limit: "llm", Job: 2, Less: []*volleyv1.Credit{{Dimension: "cost", Amount: 700_000}}}}
 	for _, tt := range []struct {
 		name  string
@@ -81,5 +82,39 @@ func TestDeniedStartLetsRunningTasksFinish(t *testing.T) {
 	o.pass(2 * stopDelay)
 	if got := o.a.Budgets.TakeStops(); len(got) != 1 || got[0].Terminate {
 		t.Errorf("stops %v, want one that terminates nothing", got)
+	}
+}
+
+// The leader is new, so only the state tells it of the stop.
+func TestFlowThatCleansUpSpendsNoMore(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name   string
+		budget *volleyv1.Budget
+		free   int
+		denied []uint64
+	}{
+		{"money", &volleyv1.Budget{CostNanos: 1e9}, 1, []uint64{2}},
+		{"requests", &volleyv1.Budget{Requests: 100}, 0, []uint64{2, 3}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			o := newBudgeted(t)
+			o.a.Budgets.Set(o.now, Run{Job: 1, Budget: tt.budget, Stop: &journalv1.FlowStop{Terminate: true}})
+			paid := o.want(1, 2, 1, costingCents("llm", 1))
+			free := o.want(1, 3, 1, costingCents("points", 1))
+			o.pass(3 * stopDelay)
+			if o.given(paid) != 0 || o.given(free) != tt.free {
+				t.Errorf("given %d permits with a price and %d without, want 0 and %d", o.given(paid), o.given(free), tt.free)
+			}
+			var denied []uint64
+			for _, stop := range o.a.Budgets.TakeStops() {
+				denied = append(denied, stop.DeniedJob)
+			}
+			slices.Sort(denied)
+			if !slices.Equal(denied, tt.denied) {
+				t.Errorf("the stops name the jobs %v, want %v", denied, tt.denied)
+			}
+		})
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/sys/clock"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -20,6 +21,8 @@ type Run struct {
 	Budget *volleyv1.Budget
 	// Bill is that of this run, and Earlier that of the job's runs before.
 	Bill, Earlier *volleyv1.Bill
+	// Stop is set for a flow that has been stopped, and only cleans up.
+	Stop *journalv1.FlowStop
 }
 
 // RunBudgets keeps the budgets of all live jobs. Its zero value is ready for use.
@@ -36,7 +39,12 @@ func (r *RunBudgets) Set(now clock.Moment, run Run) {
 	b := r.byJob[run.Job]
 	if b == nil || b.earlier != spendingOf(run.Earlier) {
 		b = &runBudget{job: run.Job, earlier: spendingOf(run.Earlier), counted: spendingOf(run.Bill), unsettled: map[Source]clock.Moment{}, changedAt: now}
+		b.deniedJobs = map[uint64]bool{}
 		r.byJob[run.Job] = b
+	}
+	b.cleansUp = run.Stop != nil
+	if run.Stop.GetTerminate() && b.terminatedAt == 0 { // an earlier leader has asked for it
+		b.terminatedAt = now
 	}
 	b.bounds = spending{run.Budget.GetCostNanos(), run.Budget.GetTokens(), run.Budget.GetRequests()}
 	b.billed = spendingOf(run.Bill)
@@ -109,13 +117,16 @@ func (r *RunBudgets) listStates(w *request) (list []budgetState) {
 func (r *RunBudgets) admitPermits(now clock.Moment, w *request, typical map[string]float64) uint32 {
 	most := uint64(w.remaining)
 	for _, b := range r.budgetsOf(w.budgetOwners) {
+		if b.cleansUp && b.isFree(w) {
+			continue // so a step can still tell a chat of the failure
+		}
 		price := needOf(w, typical)
 		n, _ := b.countAffordable(price)
 		most = min(most, n)
 		if n > 0 {
 			continue
 		}
-		if stop := b.stopFor(now, price, w.startsTask); stop != nil {
+		if stop := b.stopFor(now, price, w); stop != nil {
 			r.stops = append(r.stops, *stop)
 		}
 	}

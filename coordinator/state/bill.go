@@ -117,6 +117,9 @@ func BudgetOwners(st *State, j *Job) (owners []*Job) {
 }
 
 func wasStoppedAtBudget(j *Job) bool {
+	if j.IsFlow() && !j.cancel {
+		return bill.IsStopReason(j.flow.GetStop().GetReason())
+	}
 	return j.cancel && bill.IsStopReason(j.cancelReason) && !j.allSucceeded()
 }
 

@@ -82,6 +82,7 @@ func (fj *flowJobs) followJob(job *Job) {
 	if s.StartedAt = job.Started; job.terminal {
 		fj.endTry(s, whole.Spec.GetFlow().GetSteps()[i], job)
 	}
+	leaveForNextRun(whole.flow, s)
 	fj.setStep(whole, i, s)
 	fj.lifecycle.jobChanged(whole)
 }
@@ -200,6 +201,9 @@ func (fj *flowJobs) change(op *journalv1.FlowChange) (Result, error) {
 	if !isInRun(j, op.GetRun()) {
 		return Result{}, fmt.Errorf("%w: flow %d has ended or was cancelled", ErrConflict, op.GetJob())
 	}
+	if op.GetStop() != nil {
+		return stopFlow(fj, j, op)
+	}
 	if err := fj.checkStepChanges(j, op.GetSteps()); err != nil {
 		return Result{}, err
 	}
@@ -277,6 +281,9 @@ func (fj *flowJobs) changeStep(j *Job, c *journalv1.StepChange) {
 	}
 	if hasStepEnded(s) {
 		s.Earlier = nil
+	}
+	if !hasStepEnded(j.flow.Steps[c.GetIndex()]) {
+		leaveForNextRun(j.flow, s)
 	}
 	fj.setStep(j, uint64(c.GetIndex()), s)
 }

@@ -48,7 +48,7 @@ func (r *flowRun) snapshot() *journalv1.FlowRun {
 	if r == nil {
 		return nil
 	}
-	return &journalv1.FlowRun{Number: r.Number, TimesOutAt: r.TimesOutAt, Steps: slices.Clone(r.Steps), Events: r.Events, EarlierEvents: r.EarlierEvents, KeepDone: r.KeepDone}
+	return &journalv1.FlowRun{Number: r.Number, TimesOutAt: r.TimesOutAt, Steps: slices.Clone(r.Steps), Events: r.Events, EarlierEvents: r.EarlierEvents, KeepDone: r.KeepDone, Stop: r.Stop}
 }
 
 // stepJobs lists the jobs that the flow shows or may come to show.
@@ -84,6 +84,9 @@ func firstFailure(j *Job) int {
 
 // flowReason is the status reason of a flow that has ended by itself.
 func flowReason(j *Job) string {
+	if j.flow.Stop != nil {
+		return j.flow.Stop.GetReason()
+	}
 	if i := firstFailure(j); i >= 0 {
 		return "Step " + j.Spec.GetFlow().GetSteps()[i].GetName() + " failed"
 	}

@@ -228,7 +228,7 @@ func (j *Job) HasAllResults() bool {
 		return j.multiNode.Phase == MultiNodeSucceeded
 	}
 	if j.IsFlow() {
-		return j.terminal && firstFailure(j) < 0
+		return j.terminal && firstFailure(j) < 0 && j.flow.Stop == nil
 	}
 	return j.terminal && !j.records.allFailed() && !j.fallsShort()
 }

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/text/why"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -38,9 +39,18 @@ func stepEntry(of *volleyv1.StepOf, verb string, waitsUntil int64) *journalv1.En
 	}}}
 }
 
+// stopEntry stops the first run of a flow at its budget.
+func stopEntry(flow, deniedJob uint64) *journalv1.Entry {
+	stop := &journalv1.FlowStop{Reason: why.StoppedAtBudget + "1.00", Terminate: true}
+	return &journalv1.Entry{Op: &journalv1.Entry_FlowChange{FlowChange: &journalv1.FlowChange{Job: flow, Stop: stop, DeniedJob: deniedJob}}}
+}
+
 func flowEntry(a args, cmd string) *journalv1.Entry {
 	if cmd == "step" {
 		job, index := a.task(0)
+		if a.pos[1] == "stop" {
+			return stopEntry(job, a.numOf("denied", 0))
+		}
 		return stepEntry(&volleyv1.StepOf{Job: job, Index: uint32(*index), Run: uint32(a.numOf("run", 0))}, a.pos[1], epochMS+int64(a.numOf("until", 0)))
 	}
 	var kept []uint64
@@ -59,6 +69,7 @@ func flowSeed(f *testing.F, id uint64) []byte {
 	rerun.Number = 1
 	data, err := proto.Marshal(&journalv1.Batch{Version: newestFormat, Entries: []*journalv1.Entry{
 		submitFlow(0, 0), stepEntry(&volleyv1.StepOf{Job: id}, "start", 0), stepEntry(&volleyv1.StepOf{Job: id, Index: 1}, "late", 0),
+		stopEntry(id, id+1),
 		{Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: id}}},
 		{Op: &journalv1.Entry_Rerun{Rerun: &journalv1.Rerun{Job: id, FlowRun: rerun}}},
 		stepEntry(&volleyv1.StepOf{Job: id, Index: 1, Run: 1}, "skip", 0),

@@ -12,8 +12,11 @@ import (
 )
 
 // UntoldFailures returns the steps that have failed in this run, that no other step can make up for, and of which the
-// flow's receivers have not been told.
+// flow's receivers have not been told. A run that only cleans up has none: the message of its end is near.
 func UntoldFailures(run *journalv1.FlowRun) (untold []uint32) {
+	if run.GetStop() != nil {
+		return nil
+	}
 	steps := run.GetSteps()
 	mayMakeUp := func(n uint32) bool { return !hasStepEnded(steps[n]) || steps[n].GetState() == stepSucceeded }
 	for i, s := range steps {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/text/finding/terminal"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -168,6 +169,7 @@ func (p FlowPicture) colourOf(s *volleyv1.StepStatus) func(string) string {
 	switch {
 	case s.GetState() == stepSucceeded:
 		return p.Style.Green
+	case bill.HasKeptFromStarting(s):
 	case s.GetState() == stepFailed && !s.GetTolerated():
 		return p.Style.Red
 	case s.GetState() == stepFailed, s.GetLate():
@@ -178,8 +180,11 @@ func (p FlowPicture) colourOf(s *volleyv1.StepStatus) func(string) string {
 	return p.Style.Dim
 }
 
-// stepStateText tells a step whose job waits for a worker from one that runs.
+// stepStateText tells a step whose job waits for a worker from one that runs, and one that a budget has left out from one that has failed.
 func stepStateText(s *volleyv1.StepStatus) string {
+	if bill.HasKeptFromStarting(s) {
+		return "not run"
+	}
 	if s.GetState() == stepRunning && s.GetJob().GetStartedAt() == 0 {
 		return "queued"
 	}
@@ -205,6 +210,9 @@ func conditionText(s *volleyv1.StepStatus) string {
 }
 
 func stepDetails(s *volleyv1.StepStatus, isTold bool) string {
+	if bill.HasKeptFromStarting(s) {
+		return "" // the summary gives the reason, once
+	}
 	var parts []string
 	addIf := func(applies bool, text string) {
 		if applies {
@@ -242,7 +250,7 @@ func stepCountsText(flow *volleyv1.GetFlowResponse) string {
 		counts[stepStateText(s)]++
 	}
 	var parts []string
-	for _, state := range []string{"succeeded", "failed", "skipped", "running", "queued", "waiting"} {
+	for _, state := range []string{"succeeded", "failed", "skipped", "not run", "running", "queued", "waiting"} {
 		if counts[state] > 0 {
 			parts = append(parts, render.Count(counts[state])+" "+state)
 		}

@@ -165,6 +165,9 @@ func (d *Driver) advanceFlow(ctx context.Context, id uint64) (next time.Time, er
 	if cache.values.err != nil {
 		return next, cache.values.err
 	}
+	if err := d.cancelSteps(ctx, v, due.Cancels); err != nil {
+		return next, err
+	}
 	if len(due.Changes) > 0 {
 		return next, d.journalEntry(ctx, v.changeEntry(due.Changes...)) // this wakes the flow for its starts
 	}
@@ -180,6 +183,20 @@ func (d *Driver) advanceFlow(ctx context.Context, id uint64) (next time.Time, er
 		next = time.UnixMilli(due.Next)
 	}
 	return next, err
+}
+
+// cancelSteps passes the stop of a flow on to the jobs of some steps, unless they have been cancelled.
+func (d *Driver) cancelSteps(ctx context.Context, v *View, steps []int) error {
+	for _, i := range steps {
+		job := v.run.State.GetSteps()[i].GetJob()
+		if !slices.Contains(v.liveJobs, job) {
+			continue
+		}
+		if err := d.journalEntry(ctx, &journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: state.CancelOfStep(v.run.State.GetStop(), job)}}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // tellFailures has the receivers of a flow that goes on told of its failed steps. A flow that ends with the failure

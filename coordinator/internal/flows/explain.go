@@ -5,13 +5,19 @@ package flows
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/job/flow"
+	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
+
+// maxToldSteps is how many steps an explanation gives the reason of.
+const maxToldSteps = 3
 
 // Explain says why a flow, or the step of one of its tasks, is in its state. It returns nil if the flow's dependencies
 // say that. Without details it names no step. Call it in a view.
@@ -28,6 +34,13 @@ func Explain(st *state.State, j *state.Job, task *uint64, withDetails bool) *vol
 	case out.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED:
 		out.Reason += " has succeeded"
 		steps = slices.DeleteFunc(steps, func(s *volleyv1.StepStatus) bool { return !s.GetTolerated() })
+	case j.Terminal() && j.Proto().GetBill().GetStoppedAtBudget():
+		out.Reason += " was stopped"
+		out.Remedy = fmt.Sprintf("run its file again, or `volley rerun %d`: both go on from there, with a fresh budget", j.ID)
+		if withDetails {
+			out.Reason = describeBudgetStop(j.Proto(), steps)
+		}
+		return out
 	case j.Terminal():
 		out.Reason += describeFailure(j.Proto())
 		steps = slices.DeleteFunc(steps, func(s *volleyv1.StepStatus) bool { return s.GetState() != flow.Failed || s.GetTolerated() })
@@ -61,6 +74,30 @@ func describeFailure(j *volleyv1.Job) string {
 	return " was stopped"
 }
 
+// describeBudgetStop gives the reason once, and then says what has become of the steps that have not succeeded.
+func describeBudgetStop(j *volleyv1.Job, steps []*volleyv1.StepStatus) string {
+	var failed, stopped, notRun []string
+	for _, s := range steps {
+		switch {
+		case bill.HasKeptFromStarting(s):
+			notRun = append(notRun, s.GetName())
+		case s.GetState() != flow.Failed, s.GetTolerated():
+		case bill.IsStopReason(s.GetReason()):
+			stopped = append(stopped, s.GetName()+" (job "+s.GetJob().GetId()+")")
+		default:
+			failed = append(failed, describeStep(s, j))
+		}
+	}
+	parts := []string{"flow " + j.GetId() + ": " + j.GetStatusReason()}
+	if len(stopped) > 0 {
+		parts = append(parts, "not finished: "+render.FirstNames(stopped))
+	}
+	if len(notRun) > 0 {
+		parts = append(parts, "not run: "+render.FirstNames(notRun))
+	}
+	return strings.Join(append(parts, failed[:min(len(failed), maxToldSteps)]...), "; ")
+}
+
 // currentSteps returns those that run, or wait for something other than a step.
 func currentSteps(steps []*volleyv1.StepStatus) []*volleyv1.StepStatus {
 	isUnfinished := map[string]bool{}
@@ -75,16 +112,15 @@ func currentSteps(steps []*volleyv1.StepStatus) []*volleyv1.StepStatus {
 
 // addSteps tells of the first few steps.
 func addSteps(out *volleyv1.ExplainJobResponse, j *state.Job, steps []*volleyv1.StepStatus) {
-	const most = 3
 	separator := ": "
-	for _, s := range steps[:min(len(steps), most)] {
+	for _, s := range steps[:min(len(steps), maxToldSteps)] {
 		out.Reason, separator = out.GetReason()+separator+describeStep(s, j.Proto()), "; "
 		if events := s.GetAwaitedEvents(); len(events) > 0 {
 			out.Remedy = fmt.Sprintf("send it with `volley event send %d %s`", j.ID, events[0])
 		}
 	}
-	if len(steps) > most {
-		out.Reason += fmt.Sprintf("; and %d more", len(steps)-most)
+	if len(steps) > maxToldSteps {
+		out.Reason += fmt.Sprintf("; and %d more", len(steps)-maxToldSteps)
 	}
 }
 
@@ -96,6 +132,8 @@ func describeStep(s *volleyv1.StepStatus, j *volleyv1.Job) string {
 	switch {
 	case s.GetState() == flow.Waiting:
 		return name + " " + s.GetReason()
+	case bill.HasKeptFromStarting(s):
+		return name + " was not run: " + s.GetReason()
 	case s.GetState() == flow.Skipped:
 		return name + " was skipped: " + s.GetReason()
 	case s.GetTolerated():

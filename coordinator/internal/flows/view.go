@@ -26,6 +26,8 @@ type View struct {
 	// run lacks Graph and Day until compile is called.
 	run    flow.Run
 	isLive bool
+	// liveJobs are the jobs of steps that have neither ended nor been cancelled. Only a run with a stop lists them.
+	liveJobs []uint64
 	// These are set by ViewWithJobs.
 	summary  *volleyv1.Job
 	stepJobs []*volleyv1.Job
@@ -40,6 +42,9 @@ func NewView(st *state.State, j *state.Job) *View {
 		v.run.WaivedUntil = j.Created
 	}
 	for _, s := range v.run.State.GetSteps() {
+		if v.run.State.GetStop() != nil && s.GetState() == flow.Running && st.Job(s.GetJob()).Live() {
+			v.liveJobs = append(v.liveJobs, s.GetJob())
+		}
 		if len(s.GetEarlierResults()) > 0 && s.GetState() == flow.Succeeded && s.GetStartedAt() == 0 {
 			v.run.Unchanged[s.GetJob()] = bytes.Equal(s.GetEarlierResults(), planner.IdentifyResults(st, s.GetJob()))
 		}

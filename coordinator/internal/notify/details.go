@@ -3,6 +3,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -16,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/cluster/secret"
+	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/job/calendar"
 	"github.com/volley-batch/volley/internal/text"
 	"github.com/volley-batch/volley/internal/text/finding"
@@ -63,6 +65,7 @@ func addDetails(ctx context.Context, cfg *Config, r *report) {
 			job.Warnings = nil
 			if subject := findEndedSubject(st, j, r); subject != nil {
 				job.Summary = state.SummarizeWithRemarks(st, subject)
+				r.failedNotRun, r.skippedNotRun = state.StepsNotRun(subject)
 				job.Warnings = listWarnings(jobwarnings.Collector{State: st, WalksAllTasks: true}, subject)
 			}
 		}
@@ -109,6 +112,18 @@ func addDetails(ctx context.Context, cfg *Config, r *report) {
 	}
 	if r.change() == "failed" {
 		addFailure(ctx, tails, r, explanation, job)
+	}
+	if r.Type == "job.failed" && job.GetBill().GetStoppedAtBudget() {
+		addBudgetStop(r, job)
+	}
+}
+
+// addBudgetStop says what a job has spent until its stop, and how to go on.
+func addBudgetStop(r *report, job *volleyv1.Job) {
+	r.Bill = bill.DetailedText(job.GetBill().GetTotal())
+	r.Remedy = "what is done stays done: `volley rerun " + cmp.Or(job.GetFlowId(), job.GetId()) + "` continues with a fresh budget; if each run needs more, raise `budget`"
+	if r.Failure != nil && job.GetFlow() {
+		r.effect = r.Reason
 	}
 }
 

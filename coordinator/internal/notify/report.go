@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/internal/text"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/indexlist"
@@ -33,6 +35,8 @@ type report struct {
 	// With Failure: the other kinds of failure, and what it has done to a job that has not failed in the same way.
 	otherErrors []string
 	effect      string
+	// The steps that a budget has kept from starting, among the failed and the skipped ones of Summary.
+	failedNotRun, skippedNotRun uint64
 
 	ID      string    `json:"id"`
 	Type    string    `json:"type"`
@@ -73,6 +77,8 @@ type report struct {
 	Cause        string                 `json:"cause,omitempty"`
 	Remedy       string                 `json:"remedy,omitempty"`
 	LastOutput   string                 `json:"last_output,omitempty"`
+	// Bill is set for a job that has stopped at its budget.
+	Bill string `json:"bill,omitempty"`
 	// Failure takes the place of Reason, and of the fields from Failures on, in the text.
 	Failure *volleyv1.Cause `json:"failure,omitempty"`
 }
@@ -218,9 +224,11 @@ func (r *report) describe() string {
 		}
 	}
 	isExplained := r.change() == "failed" && (len(r.Failures) > 0 || r.Why != "")
-	if r.Failure != nil {
+	switch {
+	case r.Failure != nil:
 		addLines(causeLines(r))
-	} else if !isExplained || r.occurrence.GetEvent().GetCancelled() {
+	case r.Bill != "" && strings.Contains(r.Why, r.Reason):
+	case !isExplained, r.occurrence.GetEvent().GetCancelled():
 		addLine("Reason", r.Reason)
 	}
 	addLine("Cancelled by", r.CancelledBy)
@@ -230,14 +238,17 @@ func (r *report) describe() string {
 		addLine("Tasks", fmt.Sprintf("%s succeeded, %s failed", render.Count(c.GetSucceeded()), render.Count(c.GetFailed())))
 	}
 	if r.Summary.GetSteps() != nil {
-		addLine("Steps", render.WorkCounts(r.Summary.GetSteps()))
+		addLine("Steps", r.describeSteps())
 		addLine("Tasks", render.WorkCounts(r.Summary.GetTasks()))
 		addLine("Records", render.WorkCounts(r.Summary.GetRecords()))
 	} else if reused := r.Summary.GetTasks().GetReused() + r.Summary.GetRecords().GetReused(); reused > 0 {
 		addLine("Reused", render.Count(reused))
 	}
+	addLine("Bill", r.Bill)
 	if r.Failure == nil {
 		addLines(explanationLines(r))
+	} else if r.Bill != "" {
+		addLine("Remedy", r.Remedy)
 	}
 	for _, warning := range r.Warnings {
 		addLine("Warning", describeWarning(warning))
@@ -257,6 +268,19 @@ func (r *report) describe() string {
 	addLine("More", r.Command)
 	addLine("Link", r.Link)
 	return strings.Join(lines, "\n")
+}
+
+// describeSteps is "1 succeeded, 1 failed, 2 not run".
+func (r *report) describeSteps() string {
+	steps := proto.CloneOf(r.Summary.GetSteps())
+	notRun := r.failedNotRun + r.skippedNotRun
+	if notRun == 0 {
+		return render.WorkCounts(steps)
+	}
+	steps.Total -= notRun
+	steps.Failed -= r.failedNotRun
+	steps.Skipped -= r.skippedNotRun
+	return strings.TrimPrefix(render.WorkCounts(steps)+", "+render.Count(notRun)+" not run", ", ")
 }
 
 func describeWarning(f *volleyv1.Finding) string {

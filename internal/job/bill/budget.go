@@ -23,6 +23,12 @@ func StopReason(bound, needed *volleyv1.Budget) string {
 // IsStopReason reports whether a status reason is from StopReason.
 func IsStopReason(reason string) bool { return why.IsStoppedAtBudget(reason) }
 
+// HasKeptFromStarting reports whether the stop of its flow has ended a step before its start. Users are told that it
+// was not run, whether its state is FAILED or SKIPPED.
+func HasKeptFromStarting(s *volleyv1.StepStatus) bool {
+	return s.GetJob() == nil && IsStopReason(s.GetReason())
+}
+
 // ExceedsBudget reports whether a bill is above a bound of a budget, which may be nil.
 func ExceedsBudget(b *volleyv1.Bill, budget *volleyv1.Budget) bool {
 	isAbove := func(used, bound uint64) bool { return bound > 0 && used > bound }

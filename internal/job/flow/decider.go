@@ -23,6 +23,8 @@ import (
 type Decisions struct {
 	Changes []*journalv1.StepChange
 	Starts  []Start
+	// Cancels are the running steps that FlowRun.stop ends.
+	Cancels []int
 	// Next is when more is due if nothing else happens, in Unix milliseconds; 0: never.
 	Next int64
 }
@@ -63,7 +65,9 @@ type decider struct {
 	events  []string
 	renewed []bool
 	// chosenSucceeded says, for a kept step, whether all steps before it that do run have succeeded.
-	chosenSucceeded       []truth
+	chosenSucceeded []truth
+	// cleansUp marks the steps that go on after FlowRun.stop.
+	cleansUp              []bool
 	bodyEnded, bodyFailed bool
 	// problem says why the last broken comparison was so.
 	problem string
@@ -73,7 +77,7 @@ type decider struct {
 func newDecider(r *Run, now int64) *decider {
 	return &decider{
 		Run: r, now: now, steps: slices.Clone(r.State.GetSteps()), events: r.Events(), renewed: r.renewedSteps(),
-		chosenSucceeded: make([]truth, len(r.Graph.steps)),
+		chosenSucceeded: make([]truth, len(r.Graph.steps)), cleansUp: make([]bool, len(r.Graph.steps)),
 	}
 }
 
@@ -82,6 +86,7 @@ func (d *decider) decideAll() Decisions {
 		if at == len(d.Graph.body) {
 			d.judgeBody()
 		}
+		d.cleansUp[i] = d.State.GetStop() != nil && d.isCleanup(i)
 		d.decideStep(i)
 		outcome := outcomeOf(d.steps[i])
 		if d.chosenSucceeded[i] = truthOf(outcome != unfinished, outcome == succeeded); d.steps[i].GetKept() {
@@ -114,15 +119,36 @@ func (d *decider) holdBackFact(i int) {
 func (d *decider) judgeBody() {
 	makesUp := func(n uint32) bool { return d.steps[n].GetState() == Succeeded && !d.Graph.steps[n].isFinal }
 	d.bodyEnded = !slices.ContainsFunc(d.Graph.body, func(i int) bool { return outcomeOf(d.steps[i]) == unfinished })
-	d.bodyFailed = slices.ContainsFunc(d.Graph.body, func(i int) bool {
+	d.bodyFailed = d.State.GetStop() != nil || slices.ContainsFunc(d.Graph.body, func(i int) bool {
 		return d.steps[i].GetState() == Failed && !slices.ContainsFunc(d.steps[i].GetMadeUpBy(), makesUp)
 	})
 }
+
+// isCleanup reports whether step i is there for the end of the flow, answers a step that has not succeeded, or follows
+// a step that does.
+func (d *decider) isCleanup(i int) bool {
+	s := d.Graph.steps[i]
+	if s.isFinal || s.followsAny(d.cleansUp) {
+		return true
+	}
+	return slices.ContainsFunc(s.condition.stepsThatMayFail(), func(name string) bool {
+		return outcomeOf(d.steps[d.Graph.index[name]])&(failed|skipped) != 0
+	})
+}
+
+// isStopped reports whether FlowRun.stop holds for step i.
+func (d *decider) isStopped(i int) bool { return d.State.GetStop() != nil && !d.cleansUp[i] }
 
 func (d *decider) decideStep(i int) {
 	s := d.steps[i]
 	switch {
 	case s.GetKept(), s.GetState() == Skipped:
+		return
+	case d.isStopped(i) && s.GetState() == Running:
+		d.out.Cancels = append(d.out.Cancels, i)
+		return
+	case d.isStopped(i) && s.GetState() == Waiting && s.GetTries() > 0:
+		d.endStep(i, Failed, d.State.GetStop().GetReason())
 		return
 	case s.GetTries() > 0:
 		if s.GetState() == Waiting {
@@ -168,8 +194,11 @@ func (d *decider) keepsEarlier(i int) truth {
 // so that those after it keep their order; it waits for no event.
 func (d *decider) followCondition(i int, isItsDay bool) {
 	s := d.steps[i]
-	switch holds := d.evaluate(d.Graph.steps[i].condition, waivers{events: !isItsDay || s.GetPassedOver(), keptSteps: s.GetForced()}); {
+	isLeftOut := !isItsDay || s.GetPassedOver()
+	switch holds := d.evaluate(d.Graph.steps[i].condition, waivers{events: isLeftOut || d.isStopped(i), keptSteps: s.GetForced()}); {
 	case holds == isUnknown:
+	case d.isStopped(i) && !isLeftOut:
+		d.endStep(i, Skipped, d.State.GetStop().GetReason())
 	case holds == isFalse:
 		d.endStep(i, Skipped, d.describeFalse(i))
 	case !isItsDay:

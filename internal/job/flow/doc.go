@@ -24,6 +24,14 @@
 // wait for that step. Only a step that answers a failure or the end of the flow is decided anew, since those happen
 // anew.
 //
+// # A stop at the budget
+//
+// With Flow.cleanup_at_budget, the budget does not cancel a flow but gives its run a FlowStop. From then on only the
+// steps that clean up start or go on (isCleanup in decider.go), and flow.failed holds. Other steps are cancelled, or
+// skipped with the stop's reason. A step that cleans up is cancelled too if it asks for a permit that does not fit.
+// The next run keeps nothing that has ended without success after the stop, even with mayFail. A repair drops the stop
+// but not the bill, so the next request stops the flow again.
+//
 // # Repairs
 //
 // [PlanRepair] runs one branch of a flow again while others go on, and applies a user's marks. A scheduled run has only

@@ -27,3 +27,24 @@ func StepsNamedForFailure(after string) (names []string) {
 	}
 	return names
 }
+
+// stepsThatMayFail returns the steps after whose failure a part of a condition, which may be nil, can hold. Besides
+// those of StepsNamedForFailure, these are the steps in `load.ended` and `load.exit > 1`.
+func (c *condition) stepsThatMayFail() (names []string) {
+	if c == nil {
+		return nil
+	}
+	for _, part := range c.parts {
+		names = append(names, part.stepsThatMayFail()...)
+	}
+	for _, o := range c.operands {
+		holdsIn := o.outcomes
+		if o.kind == ofOutcome && c.negated {
+			holdsIn = ^holdsIn
+		}
+		if holdsIn&failed != 0 {
+			names = append(names, o.owner)
+		}
+	}
+	return names
+}

@@ -72,7 +72,7 @@ func (r *Run) IsComplete() bool {
 			return false
 		}
 	}
-	return true
+	return r.State.GetStop() == nil
 }
 
 // hasOwnJob reports whether a step was submitted in this run.
