@@ -652,6 +652,7 @@ func planText(p *launch.Plan, noun string, words spelling.Words) string {
 		}
 	}
 	add(p.Reused, "done before")
+	add(p.Refetched, "to fetch again")
 	if doing := "being done by job " + p.LiveJob; p.Action != launch.Submit {
 		add(p.InProgress, doing)
 	} else {

@@ -75,6 +75,7 @@ func readLeftovers(ctx context.Context, path string, blobs dataset.Blobs, fetche
 func encodeDataSet(spec *volleyv1.JobSpec) ([]byte, error) {
 	m := proto.CloneOf(spec.GetSpace().GetMap())
 	m.Data.Identities, m.Data.StatIdentities, m.Data.EarlierRows = nil, nil, nil
+	m.Data.Refetched = nil
 	m.Data.Keys = nil
 	if units := m.Data.Units; units != nil {
 		units.Blobs = nil

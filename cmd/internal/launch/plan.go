@@ -35,6 +35,8 @@ type Plan struct {
 	Reused, InProgress uint64
 	// New have never run. Changed have a result that no longer counts, and Failed had failed or were interrupted.
 	New, Changed, Failed uint64
+	// Refetched are records of a crawl whose rows forbid their reuse.
+	Refetched uint64
 	// Reasons say what has changed, in the user's terms.
 	Reasons []string
 
@@ -73,6 +75,7 @@ func NewPlan(j *submit.Job, details *volleyv1.PlanJobResponse) *Plan {
 		p.New = records.GetNewRecords()
 		p.Changed = records.GetChanged()
 		p.Failed = records.GetFailed()
+		p.Refetched = records.GetRefetched()
 	}
 	if p.DroppedRows > 0 {
 		dropped := submit.DroppedRowsWarning(j, p.DroppedRows)

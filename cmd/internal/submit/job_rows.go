@@ -35,7 +35,11 @@ func saveRows(ctx context.Context, c *client.Client, id, dir string, withOutputs
 		request.OnlyOutputs = true
 		count, err = writePartRows(ctx, w, t, partrows.SplitRecords(c.Results(ctx, request), false))
 	} else {
-		count, err = writeLines(w, c.Results(ctx, request), withOutputs)
+		results := c.Results(ctx, request)
+		if d.GetSpec().GetSpace().GetMap().GetGrow().GetIncremental() && !withOutputs { // outputs are paired with rows by position
+			results = withoutLists(results)
+		}
+		count, err = writeLines(w, results, withOutputs)
 	}
 	if err != nil {
 		return "", err
@@ -50,6 +54,21 @@ func saveRows(ctx context.Context, c *client.Client, id, dir string, withOutputs
 		return "", &client.Error{Kind: client.Invalid, Msg: fmt.Sprintf("map.over: job %s (%s) has no rows: nothing in it has succeeded", id, job.GetName())}
 	}
 	return f.Name(), errors.Join(w.Flush(), f.Close())
+}
+
+// withoutLists leaves out the rows of an incremental crawl that only say what it fetches next. They change in every
+// run, and a later job would pay for them each time.
+func withoutLists(results iter.Seq2[*volleyv1.Child, error]) iter.Seq2[*volleyv1.Child, error] {
+	return func(yield func(*volleyv1.Child, error) bool) {
+		for result, err := range results {
+			if rows.IsOnlyList([]byte(result.GetOutput())) {
+				continue
+			}
+			if !yield(result, err) {
+				return
+			}
+		}
+	}
 }
 
 // writePartRows writes Parquet, which keeps the types and which a map knows by its content.

@@ -13,7 +13,7 @@
 //
 // No two results of a job may rest on one answer, or a job that samples a model would get copies. So an object names
 // the callers that have got it, and is written again for each. The rules are in claim.go. A GET has one answer, which
-// all callers get.
+// all callers get, apart from the lists of an incremental crawl (crawl_lists.go).
 //
 // # Writes
 //

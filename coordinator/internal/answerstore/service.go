@@ -56,6 +56,7 @@ type access struct {
 	written      writtenURLs
 	isFresh      bool
 	wantsNewLook bool
+	lists        crawlLists
 	maxBytes     int64
 }
 
@@ -95,6 +96,7 @@ func (s *Service) openAccess(ctx context.Context, limitName string, job uint64) 
 		a.maxBytes = cmp.Or(limit.Limit.GetKeepAnswers().GetMaxBytes(), defaultMaxBytes)
 		home := request.HomeOfJob(st, j)
 		a.isFresh = state.FreshRunOf(st, j) != 0 || home.FreshRun != 0
+		a.lists = listsOf(j)
 		a.wantsNewLook = state.WantsNewLook(st, j) || home.WantsNewLook
 	})
 	if err != nil {
@@ -138,6 +140,9 @@ func (s *Service) TakeAnswer(ctx context.Context, req *volleyv1.TakeAnswerReques
 	version, err := a.written.takeVersion(ctx, req.GetKey().GetUrl())
 	if err != nil {
 		return nil, request.ToStatus(err)
+	}
+	if req.GetKey().GetIsGet() && a.lists.hasRecordOf(req.GetCaller()) {
+		a.isFresh = true
 	}
 	taken := &volleyv1.TakeAnswerResponse{UrlVersion: version, WantsNewLook: a.wantsNewLook}
 	err = a.shelf.withList(ctx, req.GetKey().GetRequest(), func(list *answerList) error {

@@ -213,6 +213,9 @@ func (c *comparer) compareStep(ctx context.Context, step *volleyv1.FlowStep, out
 		doubt = findChangedFile(now, was)
 	}
 	isEdited := doubt != "" && isDeferred
+	if hasSucceeded && now.GetSpace().GetMap().GetGrow().GetIncremental() {
+		doubt = cmp.Or(doubt, `fetches again the rows with "reuse": false, and what is new or has changed`)
+	}
 	if hasSucceeded && isDeferred {
 		doubt = cmp.Or(doubt, "only if what it reads has changed")
 	}

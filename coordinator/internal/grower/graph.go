@@ -23,6 +23,9 @@ const unreached = math.MaxInt32
 //
 // Rows come in any order, so the first way to a record need not be the shortest. With maxDepth the graph
 // therefore keeps all links, and the records that are too deep: a later row may bring them within reach.
+//
+// An incremental crawl begins with done records to which no row may lead any more. Their links wait in the same way,
+// until one does.
 type graph struct {
 	bounds  *volleyv1.Grow
 	columns []string
@@ -78,7 +81,7 @@ func (g *graph) addRow(e rows.Entry) {
 			to = &node{leftOut: strings.Clone(fields), depth: unreached} // a copy, or it would keep the whole row
 			g.nodes[id] = to
 		}
-		if g.bounds.MaxDepth == nil {
+		if g.bounds.MaxDepth == nil && !g.bounds.GetIncremental() {
 			g.addToJob(to)
 		} else {
 			from.links = append(from.links, to)
@@ -89,9 +92,17 @@ func (g *graph) addRow(e rows.Entry) {
 
 // lowerDepthsBehind searches breadth first for records to which the way over start is the shortest so far.
 func (g *graph) lowerDepthsBehind(start *node) {
+	if start.depth == unreached {
+		return
+	}
 	for queue := []*node{start}; len(queue) > 0; queue = queue[1:] {
 		depth := queue[0].depth + 1
-		for _, to := range queue[0].links {
+		links := queue[0].links
+		if g.bounds.MaxDepth == nil { // all that is reached has depth 0, so no link is followed twice
+			depth = 0
+			queue[0].links = nil
+		}
+		for _, to := range links {
 			if depth < to.depth && depth <= g.bounds.GetMaxDepth() {
 				to.depth, queue = depth, append(queue, to)
 				g.addToJob(to)
@@ -123,7 +134,7 @@ func (g *graph) growthNote() string {
 		return fmt.Sprintf("the added records have reached the limit of %d MiB: further ones are left out", maxAddedBytes>>20)
 	case g.overflowed:
 		return fmt.Sprintf("maxRecords (%s) is reached: further records are left out%s", render.Count(g.bounds.GetMaxRecords()), remedy)
-	case tooDeep > 0:
+	case tooDeep > 0 && g.bounds.MaxDepth != nil:
 		return fmt.Sprintf("maxDepth (%d) is reached: it leaves out %s%s", g.bounds.GetMaxDepth(), render.Plural(uint64(tooDeep), "known record"), remedy)
 	case !g.sawAdd:
 		return `no row has "add": a task adds records with a line such as {"add": [{…}]} in the file $VOLLEY_RESULTS, a warm program in its answer`

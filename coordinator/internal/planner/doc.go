@@ -28,6 +28,19 @@
 // that it reuses, so that these outlive the earlier jobs. Comparing many records takes seconds, so the plan of a
 // preview is kept for the submit that follows, unless something that it depends on has changed.
 //
+// # Incremental crawls
+//
+// With Grow.incremental, a record whose row has "reuse": false is a list. It is not reused. Unless it is in the table, it
+// is not in the new job either until a row adds it, so a cursor that has expired is never sent. A rerun of the same job
+// still has it. The job begins with all other done records, listed or not (findUnlisted in growth_planner.go), since no
+// result can be taken over once it runs. They count towards maxRecords. Those that are no longer listed end with an
+// edit of the program, another map.over, or a job that reuses nothing.
+//
+// The lists are named in DataSet.refetched, for which package answerstore hands out no page of an earlier job. Rows of
+// another program count for that too, so after an edit the lists reach the server while the items get kept pages.
+//
+// # Metrics
+//
 // A metric that is applied afterwards is read from all attempts behind a result, also those of earlier jobs
 // (findAttemptChain in attempt_chain.go).
 package planner

@@ -21,12 +21,15 @@ import (
 
 // growthPlanner makes the plan of one map with Map.grow. The job begins with its own records, and with all
 // done ones to which earlier rows lead from there within its bounds. Package grower adds the rest from these rows.
+// The package's doc has the rules for Grow.incremental.
 type growthPlanner struct {
 	planner *Planner
 	now     *comparison
 	records map[rows.Identity]*linkedRecord
 	sources []*growthSource // the newest first
 	counts  *volleyv1.RecordPlan
+	// forbiddenRows counts the rows that forbid their reuse, of those that could be reused.
+	forbiddenRows uint64
 }
 
 // growthSource is an earlier job that has done some records.
@@ -34,6 +37,10 @@ type growthSource struct {
 	rowSource
 	points    *points.Points
 	succeeded *sharding.Set
+	// taken are the records whose source it is.
+	taken []*linkedRecord
+	// isSameCrawl: it has the program and the map.over of the new job. beganAnew: it has reused nothing.
+	isSameCrawl, beganAnew bool
 }
 
 // linkedRecord is a record that a job has had, or that a row has added.
@@ -48,7 +55,13 @@ type linkedRecord struct {
 	outdated       bool
 	reached        bool
 	hasLostOutputs bool
+	// hasRow: a row of it has been read. isList: such a row forbids its reuse, be it that of another program.
+	hasRow, isList bool
+	// isRefetched: it runs although it has a source, whose row says so.
+	isRefetched bool
 }
+
+func (r *linkedRecord) isReused() bool { return r.source != nil && !r.isRefetched }
 
 func grows(spec *volleyv1.JobSpec) bool { return spec.GetSpace().GetMap().GetGrow() != nil }
 
@@ -77,24 +90,54 @@ func planGrowingMap(ctx context.Context, pl *Planner, out *plan, now *comparison
 	if err != nil {
 		return err
 	}
-	first, later := g.followLinks(seeds)
+	first, later := g.chooseRecords(seeds)
 	c, lost := g.counts, 0
 	for _, record := range slices.Concat(first, later) {
 		c.Total++
 		if record.hasLostOutputs {
 			lost++
 		}
-		if record.source != nil {
+		switch {
+		case record.isReused():
 			c.Reused++
-		} else {
+		case record.isRefetched:
+			c.Refetched++
+		default:
 			*cmp.Or(record.cause, &c.NewRecords)++
 		}
+	}
+	if g.forbiddenRows > 0 && !g.isIncremental() {
+		r.Reasons = append(r.Reasons, `rows with "reuse": false are reused too, unless the job has the edition or map.grow.incremental`)
 	}
 	if lost > 0 {
 		r.Reasons = append(r.Reasons, fmt.Sprintf(lostOutputsReason, lost))
 	}
 	r.Records, r.Total, r.Reused, r.NewPoints, r.Changed, r.Failed, r.InProgress = c, c.Total, c.Reused, c.NewRecords, c.Changed, c.Failed, c.InProgress
-	return g.reuseDone(out, first)
+	if err := g.reuseDone(out, first); err != nil {
+		return err
+	}
+	out.records.refetched = g.filterOfLists(seeds)
+	return nil
+}
+
+func (g *growthPlanner) isIncremental() bool {
+	return g.now.Spec.GetSpace().GetMap().GetGrow().GetIncremental()
+}
+
+// filterOfLists returns DataSet.refetched.
+func (g *growthPlanner) filterOfLists(seeds []rows.Identity) rows.Filter {
+	var lists []rows.Identity
+	for i, id := range seeds {
+		if g.records[id].isList {
+			lists = append(lists, rows.IdentityOfSeed(uint64(i)))
+		}
+	}
+	for id, r := range g.records {
+		if r.isList {
+			lists = append(lists, id)
+		}
+	}
+	return rows.NewFilter(lists)
 }
 
 func (g *growthPlanner) recordOf(id rows.Identity) *linkedRecord {
@@ -146,81 +189,138 @@ func (g *growthPlanner) readJob(ctx context.Context, j *earlierJob) error {
 			return err
 		}
 	}
-	taken := map[uint64]*linkedRecord{}
+	s.isSameCrawl = sameProgram && j.Spec.GetSpace().GetMap().GetOver() == g.now.Spec.GetSpace().GetMap().GetOver()
+	s.beganAnew = len(states.Earlier) == 0
+	toRead := map[uint64]*linkedRecord{}
 	for i := range s.records {
-		switch r := g.recordOf(identities[i]); {
+		r := g.recordOf(identities[i])
+		if g.isIncremental() && !r.hasRow && states.Done.Contains(i) {
+			r.hasRow = true
+			toRead[i] = r
+		}
+		switch {
 		case r.source != nil || r.outdated:
 		case !sameProgram || repeated.Contains(i) || kept.Contains(i):
 			r.cause, r.outdated = cmp.Or(r.cause, &g.counts.Changed), overwrites && states.Done.Contains(i)
 		case lost.Contains(i):
 			r.cause, r.outdated, r.hasLostOutputs = &g.counts.Changed, true, true
 		case states.Done.Contains(i):
-			r.source, r.index, taken[i] = s, i, r
+			r.source = s
+			r.index = i
+			toRead[i] = r
+			s.taken = append(s.taken, r)
 		case j.InProgress.Contains(i):
 			r.cause = &g.counts.InProgress
 		default:
 			r.cause, r.outdated = cmp.Or(r.cause, &g.counts.Failed), g.now.keepDone && states.Failed.Contains(i)
 		}
 	}
-	return g.readLinks(ctx, s, taken)
+	return g.readRows(ctx, s, toRead)
 }
 
-// readLinks reads the rows of some records of a source, by their indexes there.
-func (g *growthPlanner) readLinks(ctx context.Context, s *growthSource, records map[uint64]*linkedRecord) error {
+// readRows reads the rows of some records of a source, by their indexes there.
+func (g *growthPlanner) readRows(ctx context.Context, s *growthSource, records map[uint64]*linkedRecord) error {
 	if len(records) == 0 {
 		return nil
 	}
-	addLinks := func(e rows.Entry) error {
+	readRow := func(e rows.Entry) error {
 		r := records[e.Record]
 		if r == nil || e.Failed {
 			return nil
 		}
-		added, err := rows.AddedRecords(filelist.Skip(e.Text), points.DataOf(g.now.Spec).GetColumns())
+		row := filelist.Skip(e.Text)
+		forbidsReuse := rows.ForbidsReuse(row)
+		r.isList = r.isList || (forbidsReuse && g.isIncremental())
+		if r.source != s {
+			return nil
+		}
+		added, err := rows.AddedRecords(row, points.DataOf(g.now.Spec).GetColumns())
 		if err != nil { // the table has other columns now
 			r.source, r.links, r.cause = nil, nil, &g.counts.Changed
+		} else if forbidsReuse {
+			g.forbiddenRows++
+			r.isRefetched = g.isIncremental()
 		}
 		for _, fields := range added {
 			r.links = append(r.links, g.recordOf(rows.IdentityOf(fields)))
 		}
 		return nil
 	}
-	if err := jobresults.EachReusedRow(ctx, g.planner.maps.blobs, s.earlier, s.records, addLinks); err != nil {
+	if err := jobresults.EachReusedRow(ctx, g.planner.maps.blobs, s.earlier, s.records, readRow); err != nil {
 		return err
 	}
-	return jobresults.EachRow(ctx, g.planner.maps.blobs, s.chunks, addLinks)
+	return jobresults.EachRow(ctx, g.planner.maps.blobs, s.chunks, readRow)
 }
 
-// followLinks returns the records with which the job begins, and those that their rows will add. Where maxRecords
-// has no room for all, done ones come first.
-func (g *growthPlanner) followLinks(seeds []rows.Identity) (first, later []*linkedRecord) {
+// chooseRecords returns the records with which the job begins, and those that rows are expected to add. Where
+// maxRecords has no room for all, done ones come first, but leave room for the lists.
+func (g *growthPlanner) chooseRecords(seeds []rows.Identity) (first, later []*linkedRecord) {
+	reached := g.followLinks(seeds)
+	first = slices.Clone(reached[:len(seeds)])
+	var lists []*linkedRecord
+	for _, r := range reached[len(seeds):] {
+		switch {
+		case r.isReused():
+			first = append(first, r)
+		case r.isRefetched:
+			lists = append(lists, r)
+		default:
+			later = append(later, r)
+		}
+	}
+	first = append(first, g.findUnlisted()...)
+	room := int(g.now.Spec.GetSpace().GetMap().GetGrow().GetMaxRecords())
+	first = first[:min(len(first), max(room-len(lists), len(seeds)))]
+	// In their earlier order, they are reused in few runs.
+	slices.SortFunc(first[len(seeds):], func(a, b *linkedRecord) int {
+		return cmp.Or(cmp.Compare(b.source.job, a.source.job), cmp.Compare(a.index, b.index))
+	})
+	later = append(lists, later...)
+	return first, later[:min(len(later), room-len(first))]
+}
+
+// followLinks returns the seeds, and then the records to which earlier rows lead within maxDepth, the nearest first.
+func (g *growthPlanner) followLinks(seeds []rows.Identity) (reached []*linkedRecord) {
 	bounds := g.now.Spec.GetSpace().GetMap().GetGrow()
 	for _, id := range seeds {
 		r := g.recordOf(id)
-		r.reached, first = true, append(first, r)
+		r.reached = true
+		reached = append(reached, r)
 	}
-	for depth, visited := uint32(0), 0; visited < len(first) && (bounds.MaxDepth == nil || depth < bounds.GetMaxDepth()); depth++ {
-		level := first[visited:]
-		visited = len(first)
+	for depth, visited := uint32(0), 0; visited < len(reached) && (bounds.MaxDepth == nil || depth < bounds.GetMaxDepth()); depth++ {
+		level := reached[visited:]
+		visited = len(reached)
 		for _, from := range level {
 			for _, to := range from.links {
-				switch {
-				case to.reached:
-				case to.source != nil:
-					first = append(first, to)
-				default:
-					later = append(later, to)
+				if !to.reached {
+					reached = append(reached, to)
 				}
 				to.reached = true
 			}
 		}
 	}
-	room := int(bounds.GetMaxRecords())
-	first = first[:min(len(first), room)]
-	// In their earlier order, they are reused in few runs.
-	slices.SortFunc(first[len(seeds):], func(a, b *linkedRecord) int {
-		return cmp.Or(cmp.Compare(b.source.job, a.source.job), cmp.Compare(a.index, b.index))
-	})
-	return first, later[:min(len(later), room-len(first))]
+	return reached
+}
+
+// findUnlisted returns the done records that followLinks has not reached, if the crawl has lists that are fetched again.
+func (g *growthPlanner) findUnlisted() (unlisted []*linkedRecord) {
+	if !g.isIncremental() || g.forbiddenRows == 0 {
+		return nil
+	}
+	for _, s := range g.sources {
+		if !s.isSameCrawl {
+			continue
+		}
+		for _, r := range s.taken {
+			if r.isReused() && !r.reached {
+				unlisted = append(unlisted, r)
+			}
+		}
+		if s.beganAnew {
+			break
+		}
+	}
+	return unlisted
 }
 
 // reuseDone enters in the plan the tasks, rows and fields of those of the job's records that are done.
@@ -228,7 +328,7 @@ func (g *growthPlanner) reuseDone(out *plan, records []*linkedRecord) error {
 	reused := &recordReuse{done: g.counts.GetReused(), grownTo: uint64(len(records))}
 	for n, r := range records {
 		i, s := uint64(n), r.source
-		if s == nil {
+		if !r.isReused() {
 			continue
 		}
 		s.numbers.Add(sharding.Move{From: r.index, To: i, Count: 1})

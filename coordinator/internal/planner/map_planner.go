@@ -41,9 +41,10 @@ type recordReuse struct {
 	rows  []rowSource
 	// done counts the records that are not run.
 	done uint64
-	// Of a map with Map.grow: how many records it begins with, and Submit.added_records.
-	grownTo uint64
-	added   []*volleyv1.AddedRecord
+	// Of a map with Map.grow: how many records it begins with, Submit.added_records and DataSet.refetched.
+	grownTo   uint64
+	added     []*volleyv1.AddedRecord
+	refetched []byte
 }
 
 // planRecords plans a map whose records are reused one by one. jobs are the
@@ -309,5 +310,6 @@ func spaceWithoutRows(spec *volleyv1.JobSpec) *volleyv1.Space {
 	}
 	space := proto.CloneOf(spec.GetSpace())
 	space.GetMap().Data.EarlierRows = nil
+	space.GetMap().Data.Refetched = nil
 	return space
 }

@@ -364,7 +364,12 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 		}
 		spec, written := withCellsAsWritten(withColumnAliases(j.Spec, now.Spec), now.Spec, texts)
 		j.Spec, j.adjusted = withOpened(spec, next)
-		j.adjusted, j.facts.Spec = j.adjusted || written, j.Spec
+		j.adjusted = j.adjusted || written
+		if reuse.HasLeftEachDay(now.Spec, j.Spec) {
+			j.Spec = reuse.WithoutDay(j.Spec)
+			j.adjusted = true
+		}
+		j.facts.Spec = j.Spec
 	}
 	jobs = dropOtherWriter(out, now.Spec, judgeEarlierJobs(now, jobs, out))
 	if len(jobs) == 0 {

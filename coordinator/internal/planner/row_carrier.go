@@ -163,6 +163,7 @@ func reuseRecords(ctx context.Context, outputs *jobresults.OutputStore, op *jour
 	data := points.DataOf(op.GetSpec())
 	op.DoneRecords, op.ReusedRecords = r.seeds, r.done
 	op.Size, op.AddedRecords = max(op.GetSize(), r.grownTo), r.added
+	data.Refetched = r.refetched
 	if r.layout != nil {
 		data.Tasks = r.layout.Tasks()
 		op.Size = data.GetTasks() + data.GetUnits().GetUnread()

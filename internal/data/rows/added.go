@@ -88,6 +88,9 @@ func checkAddedRecord(record string, columns []string) error {
 	var names []string
 	for _, f := range fields {
 		name := Unquote(f.Key)
+		if name == ReuseKey && !slices.Contains(columns, name) {
+			return fmt.Errorf("has the field %q, but that belongs beside %q, in the row of the record that is to be fetched again", ReuseKey, AddKey)
+		}
 		if !slices.Contains(columns, name) {
 			return fmt.Errorf("has the field %.60q, but map.over has only: %.200s", name, strings.Join(columns, ", "))
 		}
@@ -104,7 +107,7 @@ func checkAddedRecord(record string, columns []string) error {
 
 func hasValue(field Member) bool { return field.Value != "null" && field.Value != `""` }
 
-// Identity tells the records of a growing map apart. It is never stored.
+// Identity tells the records of a growing map apart. It is stored only in the Filter of a live job.
 type Identity [16]byte
 
 // IdentityOf returns the identity of a record, a JSON object. The order of fields, spaces and escapes do not count.

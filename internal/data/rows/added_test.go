@@ -16,6 +16,8 @@ func TestAddedRecords(t *testing.T) {
 		{"url", `{"add": [ "/a,]", 7, {"url": "/b"} ]}`, `{"url":"/a,]"} {"url":7} {"url": "/b"}`, ""},
 		{"url kind", `{"add": [{"url": "/b"}]}`, `{"url": "/b"}`, ""},
 		{"url kind", `{"add": ["/b"]}`, "", "not an object with fields of map.over (url, kind)"},
+		{"url", `{"add": [{"url": "/a", "reuse": false}]}`, "", `belongs beside "add"`},
+		{"url reuse", `{"add": [{"reuse": false}]}`, `{"reuse": false}`, ""},
 		{"url", `{"add": "/a"}`, "", "not a list"},
 		{"url", `{"add": [["/a"]]}`, "", "not an object"},
 		{"line", `{"add": [{"url": "/a"}]}`, "", `the field "url", but map.over has only: line`},
