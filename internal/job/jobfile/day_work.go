@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/internal/job/binding"
 	"github.com/volley-batch/volley/internal/job/definition"
 	"github.com/volley-batch/volley/internal/job/project"
@@ -65,12 +66,22 @@ func judgeUndatedRecords(late *lateNames, l *Loaded, cache project.Cache) {
 		if !mapsOverFiles(m) && readsDay(l, cache) {
 			runEachDay(l.Spec)
 		}
+	case m.GetGrow().GetIncremental() && mentions(l, cache, rows.ReuseKey): // its rows say what runs again
+	case m.GetGrow().GetIncremental():
+		warnOfRecordsRunOnce(l, finding.RecordsRunOnce.NewWithRemedy("", recordsRunOnce, `put "reuse": false into the rows of the lists, or write `+"`eachDay: true` under `map` to fetch all pages each day"))
 	case m.GetGrow() != nil || readsDay(l, cache):
-		warning := withLocation(l.doc.root.entry("map").key.location(), finding.RecordsRunOnce.New("", "a record that an earlier day has done does not run again"))
-		l.Warnings = append(l.Warnings, warning)
-		m.Warnings = append(m.Warnings, finding.Sentence(warning))
-		finding.AddToSpec(l.Spec, warning)
+		warnOfRecordsRunOnce(l, finding.RecordsRunOnce.New("", recordsRunOnce))
 	}
+}
+
+const recordsRunOnce = "a record that an earlier day has done does not run again"
+
+func warnOfRecordsRunOnce(l *Loaded, f *volleyv1.Finding) {
+	warning := withLocation(l.doc.root.entry("map").key.location(), f)
+	m := l.Spec.GetSpace().GetMap()
+	l.Warnings = append(l.Warnings, warning)
+	m.Warnings = append(m.Warnings, finding.Sentence(warning))
+	finding.AddToSpec(l.Spec, warning)
 }
 
 func runEachDay(spec *volleyv1.JobSpec) {
@@ -116,10 +127,13 @@ func inheritDayRules(whole *Loaded, cache project.Cache) {
 }
 
 // readsDay reports whether the command or a program of a job names VOLLEY_DAY.
-func readsDay(l *Loaded, cache project.Cache) bool {
-	namesDay := func(text string) bool { return strings.Contains(text, sharding.DayVariable) }
-	return hasText(l.Spec, namesDay) || slices.ContainsFunc(l.Inputs, func(f InputFile) bool {
-		return rememberFact(cache, "reads the day", f.Path, func() bool { return namesDay(readSource(f.Path)) })
+func readsDay(l *Loaded, cache project.Cache) bool { return mentions(l, cache, sharding.DayVariable) }
+
+// mentions reports whether the command or a program of a job contains a word.
+func mentions(l *Loaded, cache project.Cache, word string) bool {
+	hasWord := func(text string) bool { return strings.Contains(text, word) }
+	return hasText(l.Spec, hasWord) || slices.ContainsFunc(l.Inputs, func(f InputFile) bool {
+		return rememberFact(cache, "mentions "+word, f.Path, func() bool { return hasWord(readSource(f.Path)) })
 	})
 }
 

@@ -33,6 +33,8 @@ var editionRows = append([]editionRow{
 	{"spareLoaders", "true", anyJob, "a stopped program can save while its data loaders live"},
 	{"credentials", credentialsOfWorker, mapsWithWorkerCredentials, "the workers' credentials also write to S3"},
 	{"results.compact", "true", hasTableOfTasks, "the table's small parts are merged"},
+	{"map.grow.incremental", "true", isCrawl, `a row with "reuse": false is fetched in every run`},
+	{"cleanupAtBudget", "true", isFlowWithBudget, "the steps for a failure and for the end run after a stop at the budget"},
 	{"submit.reuse", "true", anyJob, "volley submit reuses results"},
 	{"submit.start", "true", anyJob, "volley submit starts the job at once"},
 }, listWarningRows()...)
@@ -60,6 +62,10 @@ func mapsWithWorkerCredentials(job *node) bool {
 	whose := job.get("map").get("credentials")
 	return whose != nil && whose.text == credentialsOfWorker
 }
+
+func isCrawl(job *node) bool { return job.get("map").get("grow") != nil }
+
+func isFlowWithBudget(job *node) bool { return job.get("steps") != nil && job.get("budget") != nil }
 
 // canReadPrinted is false for a map, whose lines do not say which record they are about.
 func canReadPrinted(job *node) bool {

@@ -40,6 +40,11 @@ func TestEditionExpandsToOrdinarySettings(t *testing.T) {
 		table + "}":                                  "shellEnv loginEnv submit.reuse submit.start",
 		table + ", writer: tasks}":                   "shellEnv loginEnv results.compact submit.reuse submit.start",
 		"steps: {a: {run: a, edition: null}}":        "submit.reuse submit.start",
+
+		"steps: {a: {run: a}}\nbudget: 5":                         "cleanupAtBudget submit.reuse submit.start",
+		"steps: {a: {run: a}}\nbudget: 5\ncleanupAtBudget: false": "submit.reuse submit.start",
+		"run: a\nbudget: 5":                                       "shellEnv loginEnv errexit submit.reuse submit.start",
+		"run: a\nmap: {over: a.csv, grow: {maxRecords: 9}}":       "shellEnv loginEnv errexit map.grow.incremental submit.reuse submit.start",
 	} {
 		file, err := parse("job.yaml", []byte(job+"\nedition: '2027'"), Options{})
 		if err != nil {

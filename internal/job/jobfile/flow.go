@@ -28,11 +28,12 @@ func decodeFlow(name string, root *node, o Options) (*File, error) {
 	}
 	d, spec, defaults := &decoder{}, &volleyv1.JobSpec{Flow: &volleyv1.Flow{}}, root.clone()
 	checkFlowKeys(d, root)
-	steps := defaults.takeKeys("steps").get("steps")
 	ownKeys := slices.Concat(flowKeys, sharedKeys)
-	own := defaults.clone().takeKeys(ownKeys...)
-	defaults.takeKeys(flowKeys...)
+	own := root.clone()
 	ofEdition := expandEdition(own, ownKeys)
+	own = own.takeKeys(ownKeys...)
+	steps := defaults.takeKeys("steps").get("steps")
+	defaults.takeKeys(flowKeys...)
 	readFields(d, own, "", jobFields, spec)
 	if d.failed() {
 		return nil, d.error()

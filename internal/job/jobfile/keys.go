@@ -219,6 +219,17 @@ var jobFields = []field[jobSpec]{
 		},
 	},
 	{
+		key: "cleanupAtBudget", typ: "true | false", def: "false", example: "cleanupAtBudget: true",
+		doc: "A flow that stops at its `budget` still runs its steps for a failure and for the end, and then fails. The edition turns it on.",
+		read: func(d *decoder, n *node, path string, s jobSpec) {
+			if s.GetFlow() == nil {
+				d.errorf(n, path, "", "cleanupAtBudget belongs at the top of a file with `steps`")
+				return
+			}
+			s.Flow.CleanupAtBudget = d.boolean(n, path)
+		},
+	},
+	{
 		key: "steps", typ: "mapping of name to step", doc: "Makes the file a workflow (a flow) of several jobs, for which the other keys are defaults: see docs/guides/workflows.md.",
 		example: "steps: {load: {run: ./load.sh}, report: {after: load, run: ./report.sh}}",
 		read: func(d *decoder, n *node, path string, _ jobSpec) { // decodeFlow takes those of a file

@@ -241,6 +241,11 @@ var growFields = []field[*volleyv1.Grow]{
 			g.MaxDepth = new(uint32(v))
 		},
 	},
+	{
+		key: "incremental", typ: "true | false", def: "false", example: "incremental: true",
+		doc:  "A record whose row has `\"reuse\": false` is fetched again in every run, as a list or a cursor should be. The edition turns it on.",
+		read: func(d *decoder, n *node, path string, g *volleyv1.Grow) { g.Incremental = d.boolean(n, path) },
+	},
 }
 
 var shardFields = []field[*volleyv1.Shard]{

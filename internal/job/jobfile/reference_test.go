@@ -144,11 +144,11 @@ func TestReferenceExamples(t *testing.T) {
 			case "map.shard":
 				src = fmt.Sprintf("%smap: {over: a.txt, shard: {%s}}\n", prog, r.example)
 			case "map.grow":
-				src = fmt.Sprintf("%smap: {over: a.txt, grow: {%s%s}}\n", prog, r.example, map[string]string{"maxDepth": ", maxRecords: 9"}[r.key])
+				src = fmt.Sprintf("%smap: {over: a.txt, grow: {%s%s}}\n", prog, r.example, map[string]string{"maxDepth": ", maxRecords: 9", "incremental": ", maxRecords: 9"}[r.key])
 			default:
 				t.Fatalf("section %q has no frame for its examples", s.path)
 			}
-			if r.key == "flowTimeout" || r.key == "each" {
+			if r.key == "flowTimeout" || r.key == "cleanupAtBudget" || r.key == "each" {
 				src += "steps: {list: {sweep: {params: {n: 1}}}, copy: {after: list}}\n"
 			}
 			src = strings.Replace(src, "resumeIf:", "resumeArgs: [-r], resumeIf:", 1)

@@ -108,7 +108,7 @@ var keysNotInSteps = []string{"name", "schedule", "steps", "submit"}
 // How the keys at the top of a flow reach its steps. A key in none of these lists is a default that a step replaces.
 var (
 	// flowKeys are no defaults. sharedKeys are, and apply to the flow too.
-	flowKeys   = []string{"name", "description", "schedule", "notify", "flowTimeout", "dependsOn", "budget", "submit"}
+	flowKeys   = []string{"name", "description", "schedule", "notify", "flowTimeout", "dependsOn", "budget", "cleanupAtBudget", "submit"}
 	sharedKeys = []string{"queue", "priority", "labels", "tags", "group", "share", "edition", "warnings"}
 	// A step adds to the mappings and lists of mergedKeys.
 	mergedKeys = []string{"env", "passEnv", "secrets", "inputs", "parameters", "labels", "tags", "resources", "placement", "retry", "late", "warnings"}
