@@ -36,6 +36,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/receipts"
 	"github.com/volley-batch/volley/coordinator/internal/scaler"
+	"github.com/volley-batch/volley/coordinator/internal/sitereader"
 	"github.com/volley-batch/volley/coordinator/internal/taskusage"
 	"github.com/volley-batch/volley/coordinator/internal/workerstore"
 	"github.com/volley-batch/volley/coordinator/journal"
@@ -60,6 +61,7 @@ type Server struct {
 	engine       *engine.Engine
 	dispatch     *dispatch.Dispatcher
 	api          *api.Server
+	sites        sitereader.Reader
 	peers        *peerGroup
 	coordinators *coordinatorService
 	workerStore  *workerstore.Store
@@ -236,6 +238,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		a.Peers, a.PeerConns = peerBlobs{s.blobs}, s.peers.blobPeers
 		s.dispatch.SetRedirect(func() error { return forward.Redirect(s.peers.leader()) })
 	}
+	e.Scheduler.Sites = &s.sites
 	s.engine = engine.New(e)
 	s.peers.engine = s.engine
 	s.blobStore = blobs
@@ -284,6 +287,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	a.AwsSpec, a.AwsBodies = rules.ScheduledSpec, rules.Messages
 	a.Health = s.healthSources()
 	s.api = api.New(a)
+	s.sites.Bind(sitereader.Config{Points: s.api.Points(), Blobs: s.api.Blobs, Pace: s.dispatch.PaceOf, Log: c.Logger})
 	s.awsKeys = auth.NewAwsKeyGate(auth.Config{Audit: c.Audit, Logger: c.Logger}, s.api.Aws.Key)
 	if c.TLS == nil && c.Cluster == nil {
 		s.receipts = &receipts.Gate{Engine: s.engine, AddSecrets: s.api.AddSecrets}
@@ -654,6 +658,7 @@ func stopGRPC(g *grpc.Server) {
 func (s *Server) Close() error {
 	s.once.Do(func() {
 		if s.api != nil {
+			s.sites.Close()
 			s.api.Close()
 			s.dispatch.Close()
 		}

@@ -290,6 +290,9 @@ func New(c Config) *Server {
 	return s
 }
 
+// Points returns the cache of the points of jobs.
+func (s *Server) Points() *points.Cache { return s.points }
+
 // TaskUsage returns the recorder that the API reads. The caller runs it.
 func (s *Server) TaskUsage() *taskusage.Recorder { return s.histories.usage }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/internal/livehistory"
 	"github.com/volley-batch/volley/coordinator/internal/reconcile"
+	"github.com/volley-batch/volley/coordinator/internal/siteturns"
 	"github.com/volley-batch/volley/coordinator/internal/taskwaits"
 	"github.com/volley-batch/volley/coordinator/permit"
 	"github.com/volley-batch/volley/coordinator/scheduler"
@@ -787,6 +788,9 @@ func (d *Dispatcher) ServePermits(owner state.Owner, stream grpc.BidiStreamingSe
 func (d *Dispatcher) LimitInfo(ctx context.Context, name string) *volleyv1.LimitInfo {
 	return d.permits.limitInfo(ctx, name)
 }
+
+// PaceOf returns how a site gets the permits of a limit. It does not block.
+func (d *Dispatcher) PaceOf(limit, site string) siteturns.Pace { return d.permits.paceOf(limit, site) }
 
 // ResumeLimit ends a pause that the remote service has asked for, even under an
 // earlier leader.

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/internal/siteturns"
 	"github.com/volley-batch/volley/coordinator/permit"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/startrate"
@@ -450,6 +451,15 @@ func (p *permitService) listPauses(ctx context.Context) ([]*volleyv1.Pause, erro
 		return nil, engine.ErrNotLeader
 	}
 	return p.authority.Pauses(p.now(), time.Now().UnixMilli()), nil
+}
+
+func (p *permitService) paceOf(limit, site string) siteturns.Pace {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.authority == nil {
+		return siteturns.Pace{}
+	}
+	return p.authority.PaceOf(clock.Now(), limit, site)
 }
 
 func (p *permitService) resumeLimit(ctx context.Context, name string) error {

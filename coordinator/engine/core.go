@@ -197,6 +197,8 @@ type Core struct {
 	boot func() time.Duration
 	// By the Boot clock.
 	lastFull, lastTick, purgeAt time.Duration
+	// planAt is when the scheduler wants to plan again, by the same clock; 0: only after a change.
+	planAt time.Duration
 
 	ageing ageingPacer
 	// changedSincePlan: an entry was applied since the last plan began.
@@ -592,7 +594,8 @@ func (c *Core) Tick(now time.Time) {
 func (c *Core) runScheduler(now time.Time) (planErr error) {
 	at := c.boot()
 	full := c.lastFull == 0 || at-c.lastFull >= fullPlanInterval
-	if !full && !c.changedSincePlan && !c.sched.HasUnfinished() {
+	isDue := full || (c.planAt > 0 && at >= c.planAt)
+	if !isDue && !c.changedSincePlan && !c.sched.HasUnfinished() {
 		return nil
 	}
 	c.markUsageIfDue(now)
@@ -613,6 +616,10 @@ func (c *Core) runScheduler(now time.Time) (planErr error) {
 			planErr = fmt.Errorf("the state refused a decision of the scheduler: %w", err)
 		}
 	})
+	c.planAt = 0
+	if wait := c.sched.NextPlanIn(); wait > 0 {
+		c.planAt = at + wait
+	}
 	c.multiNodeSearchesGivenUp.Store(c.sched.MultiNodeSearchesGivenUp())
 	return planErr
 }

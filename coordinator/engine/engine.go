@@ -173,6 +173,9 @@ func (e *Engine) Run(ctx context.Context) error {
 func (e *Engine) runCore(ctx context.Context) error {
 	tick := time.NewTicker(fullPlanInterval)
 	defer tick.Stop()
+	planTimer := time.NewTimer(fullPlanInterval)
+	defer planTimer.Stop()
+	var timerAt time.Duration // the Core.planAt for which it was set
 	now := e.current.Load()
 	core, log := now.core, now.journal
 	for {
@@ -190,6 +193,7 @@ func (e *Engine) runCore(ctx context.Context) error {
 		case m := <-streamed:
 			e.handleBatch(m)
 		case <-log.Ready():
+		case <-planTimer.C:
 		case <-tick.C:
 			core.Tick(time.Now())
 			e.burst.releaseIfOver(time.Now(), core.state.Jobs())
@@ -208,6 +212,10 @@ func (e *Engine) runCore(ctx context.Context) error {
 		}
 		if err := core.Flush(time.Now()); err != nil {
 			return err
+		}
+		if core.planAt > 0 && core.planAt != timerAt {
+			timerAt = core.planAt
+			planTimer.Reset(timerAt - core.boot())
 		}
 		if core.Leading() {
 			e.setLeading(true)

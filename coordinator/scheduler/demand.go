@@ -98,7 +98,7 @@ func (d *Demand) addWaitingTasks(j *state.Job) {
 		// An elastic job starts as soon as these have joined, so more would stay idle.
 		waiting = uint64(multi.LeastNodes())
 	}
-	if j.WaitsForPermits() {
+	if waitsForPermits(d.s, j) {
 		return
 	}
 	slots := d.claimPermits(j, min(waiting, j.ConcurrencyLeft()))

@@ -56,6 +56,9 @@
 // were held back until there are permits would arrive too late to use them. Workers report
 // how much of such a lease they use, and other jobs get the rest, see state.Lease.WaitingForPermits.
 //
+// The tasks of a crawl are not granted in the order of their indexes, but as their sites have permits (crawls.go, and
+// package siteturns). While none has its turn, the job keeps no room from others, see state.SiteHints.
+//
 // # Separate jobs
 //
 // A job with one task has no backlog of its own. Once eight like jobs were short in a row (recentDurations), the

@@ -365,6 +365,12 @@ func explainRunnable(s *state.State, j *state.Job, what, waits string, h Hints, 
 		explainWaitingPoints(s, j, what, waits, h, r)
 		return
 	}
+	if s.Sites().IsWaiting(j) && s.ReadyWorkers() > 0 {
+		r.Tier = volleyv1.WaitTier_WAIT_TIER_LIMIT
+		r.Reason = fmt.Sprintf("%s %s: a record starts when its site is about to have a permit", what, waits)
+		r.Remedy = "`volley limit list` shows the rate of each site; robots.txt may ask for less"
+		return
+	}
 	explainInPools(s, j, what, waits, r, func(j *state.Job, what string, r *volleyv1.ExplainJobResponse) {
 		explainRunnableInPool(s, j, what, waits, h, r)
 	})

@@ -140,6 +140,15 @@ func (a avoidance) nextReady(j *state.Job, w *state.Worker, limit uint64) (runs 
 	return j.NextReadyExcept(limit, maxPassedRetries, func(failedOn uint32) bool { return a >= avoidRetries || failedOn == w.Num })
 }
 
+// avoidsTask reports whether nextReady would pass over a ready task.
+func (a avoidance) avoidsTask(j *state.Job, w *state.Worker, task uint64) bool {
+	if a == avoidNothing || a == avoidAll {
+		return a == avoidAll
+	}
+	failedOn, isRetry := j.FailedOn(task)
+	return isRetry && (a >= avoidRetries || failedOn == w.Num)
+}
+
 // nextAttempt is Job.NextAttempt for the worker.
 func (a avoidance) nextAttempt(j *state.Job, w *state.Worker) uint32 {
 	if a == avoidNothing {

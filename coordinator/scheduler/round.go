@@ -238,7 +238,12 @@ func (r *round) isHeldBack(c *state.Class) bool {
 
 // isStalled reports whether room would not help a job: its tasks wait for permits of limits, or it has filled a disk.
 func isStalled(s *state.State, j *state.Job) bool {
-	return j.WaitsForPermits() || s.Disks().IsPaused(j)
+	return waitsForPermits(s, j) || s.Disks().IsPaused(j)
+}
+
+// waitsForPermits reports whether granted tasks of a job wait for permits, or its ready ones for those of their sites.
+func waitsForPermits(s *state.State, j *state.Job) bool {
+	return j.WaitsForPermits() || s.Sites().IsWaiting(j)
 }
 
 // allAreStalled reports whether all jobs of the class are. Such a class gets no more workers and keeps no room from
@@ -361,7 +366,7 @@ func (r *round) grantOn(c *state.Class, w *state.Worker) {
 			if r.spreading {
 				return
 			}
-		case j.WaitsForPermits():
+		case waitsForPermits(r.s, j):
 			n++ // it waits for permits, not for room
 		case n < maxPassedRetries && AvoidsWorker(r.s, j, w, r.now()):
 			n++
@@ -416,6 +421,11 @@ func (r *round) grantInPool(j *state.Job, w *state.Worker) bool {
 	r.avoided = findAvoidance(r.s, j, w, r.now())
 	defer func() { r.avoided = avoidNothing }()
 	attempt := r.avoided.nextAttempt(j, w)
+	var bySite *siteGrant
+	if c := r.p.crawls.crawlOf(r.s, j); c != nil {
+		bySite = c.beginGrant(j, w, r.avoided)
+		attempt = bySite.nextAttempt(r.s)
+	}
 	if attempt == 0 {
 		return false
 	}
@@ -475,8 +485,18 @@ func (r *round) grantInPool(j *state.Job, w *state.Worker) bool {
 	if lease != nil {
 		op.LeaseId = lease.ID
 	}
+	if bySite == nil {
+		r.reserved.consumeSpareRoom(j, w, parallel-slots)
+		r.emitGrant(j, w, op, have, give)
+		return true
+	}
+	runs := bySite.takeTasks(attempt, give, parallel-min(have, parallel))
+	if len(runs) == 0 {
+		return false
+	}
 	r.reserved.consumeSpareRoom(j, w, parallel-slots)
-	r.emitGrant(j, w, op, have, give)
+	op.Attempt = attempt
+	r.emitRuns(j, w, op, have, runs)
 	return true
 }
 
@@ -696,9 +716,16 @@ func fetchesObjects(j *state.Job) bool {
 // emitGrant emits a grant of the job's next tasks, at most give of them, to a lease that
 // holds have tasks already.
 func (r *round) emitGrant(j *state.Job, w *state.Worker, op *journalv1.Grant, have, give uint64) {
-	op.NodeId, op.Job, op.Pool = w.NodeID(), j.ID, poolField(r.s, j)
 	runs, attempt := r.avoided.nextReady(j, w, give)
 	op.Attempt = attempt
+	r.emitRuns(j, w, op, have, runs)
+}
+
+// emitRuns is emitGrant for tasks that are chosen already.
+func (r *round) emitRuns(j *state.Job, w *state.Worker, op *journalv1.Grant, have uint64, runs []sharding.Run) {
+	op.NodeId = w.NodeID()
+	op.Job = j.ID
+	op.Pool = poolField(r.s, j)
 	got := uint64(0)
 	for _, run := range runs {
 		op.Runs = append(op.Runs, run.First, run.Count)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/volley-batch/volley/coordinator/internal/siteturns"
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 )
@@ -26,6 +27,8 @@ type Options struct {
 	Strict bool
 	// NoDrains only keeps workers for the first owners in line, and empties none for them. It exists for comparisons.
 	NoDrains bool
+	// Sites lets the sites of crawls take turns. Nil: all tasks are granted in their order.
+	Sites siteturns.Source
 }
 
 func (o Options) withDefaults() Options {
@@ -70,6 +73,7 @@ type Scheduler struct {
 	firstLeases  firstLeases
 	slowLeases   slowLeases
 	companions   companionPlacer
+	crawls       crawls
 }
 
 // New returns a scheduler that knows nothing yet.
@@ -81,6 +85,7 @@ func New(o Options) *Scheduler {
 	p.placer = multiNodePlacer{forecast: &p.forecast, reservations: &p.reservations}
 	p.rebalancer = rebalancer{reservations: &p.reservations, deviceRules: &p.deviceRules}
 	p.prefetcher = prefetcher{reservations: &p.reservations, deviceRules: &p.deviceRules}
+	p.crawls = crawls{source: o.Sites, byJob: map[uint64]*crawl{}}
 	return p
 }
 
@@ -116,6 +121,7 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 		dirty, p.unfinished = slices.Compact(dirty), nil
 	}
 	p.round++
+	p.crawls.begin(s, p.lag)
 	p.deviceRules.refresh(s, p.blocked)
 	p.forecast.begin(s)
 	p.reservations.begin(s)
@@ -176,6 +182,9 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 
 // HasUnfinished reports whether the last Plan has left workers for the next one.
 func (p *Scheduler) HasUnfinished() bool { return len(p.unfinished) > 0 }
+
+// NextPlanIn returns after what time the next Plan may decide something although nothing has changed; 0: never.
+func (p *Scheduler) NextPlanIn() time.Duration { return p.crawls.nextPlanIn() }
 
 // SetTime tells the time in Unix milliseconds, for the plans that follow. The state knows only that of its
 // last entry, and tasks grow old without any.

@@ -43,7 +43,7 @@ func (f warmFeeder) feedLeases() {
 	for _, num := range r.dirty {
 		w := r.s.Worker(num)
 		for l := range r.s.UnqueuedLeases(w) {
-			if l.Running() == 0 || !overlapsTasks(r.s.Job(l.Job)) {
+			if l.Running() == 0 || !overlapsTasks(r.s.Job(l.Job)) || r.p.crawls.byJob[l.Job] != nil { // a crawl's programs have one task at a time
 				continue
 			}
 			if r.decisions >= maxDecisions {

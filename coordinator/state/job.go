@@ -295,9 +295,7 @@ func (j *Job) NextReadyExcept(limit uint64, maxPassed int, skip func(failedOn ui
 		if chosen.Len() == limit || maxPassed == 0 {
 			break
 		}
-		// An optional checkpoint is only on the node that has saved it.
-		_, r := j.recordOf(i)
-		if r.phase() == phaseWaiting && endedByItself(j.reasons[r.reason].status) && !j.checkpointOf(i).optional && skip(r.worker) {
+		if worker, isRetry := j.FailedOn(i); isRetry && skip(worker) {
 			maxPassed--
 		} else {
 			chosen.Add(i)
@@ -305,6 +303,19 @@ func (j *Job) NextReadyExcept(limit uint64, maxPassed int, skip func(failedOn ui
 	}
 	return j.cutAtOtherAttempt(chosen.AppendFront(nil, limit))
 }
+
+// FailedOn returns the worker on which a ready task has just failed, if it could as well run elsewhere.
+func (j *Job) FailedOn(i uint64) (worker uint32, isRetry bool) {
+	_, r := j.recordOf(i)
+	// An optional checkpoint is only on the node that has saved it.
+	return r.worker, r.phase() == phaseWaiting && endedByItself(j.reasons[r.reason].status) && !j.checkpointOf(i).optional
+}
+
+// ReadyTasks are the tasks that may be leased now. They must not be written to.
+func (j *Job) ReadyTasks() *sharding.Set { return j.ready }
+
+// NextAttemptOf is the attempt as which a ready task would run.
+func (j *Job) NextAttemptOf(i uint64) uint32 { return uint32(j.attemptOf(i)) + 1 }
 
 // OutcomesOn returns how its attempts have ended on a host, see LaunchTable.HostOf.
 func (j *Job) OutcomesOn(host string) HostOutcomes { return j.hostOutcomes[host] }

@@ -96,6 +96,7 @@ type State struct {
 	outboxes    OutboxTable
 	launches    LaunchTable
 	disks       DiskHints
+	sites       SiteHints
 }
 
 // New returns the state of an empty cluster.
@@ -707,6 +708,9 @@ func (s *State) deletePool(name string) (Result, error) {
 
 // Disks returns the hints about the disks of workers.
 func (s *State) Disks() *DiskHints { return &s.disks }
+
+// Sites returns the hints about the sites of crawls.
+func (s *State) Sites() *SiteHints { return &s.sites }
 
 // Freeze copies the state. The copy may be written by another goroutine.
 func (s *State) Freeze() *Frozen {

@@ -105,12 +105,13 @@ var layers = []layer{
 		folder: "coordinator/state", allow: []string{"proto", "sharding", "internal", "internal/job/definition", "internal/job/workerneed"},
 		reason: "state is a pure function of the journal's entries",
 	},
+	{folder: "coordinator/internal/siteturns", allow: []string{"proto", "sharding"}, reason: "pure: ready tasks and the paces of their sites in, the next tasks out"},
 	{
-		folder: "coordinator/scheduler", allow: []string{"proto", "sharding", "internal", "coordinator/state", "internal/job/workerneed"},
+		folder: "coordinator/scheduler", allow: []string{"proto", "sharding", "internal", "coordinator/state", "coordinator/internal/siteturns", "internal/job/workerneed"},
 		reason: "Plan(view, now) is pure: it reads the state and decides",
 	},
 	{
-		folder: "coordinator/permit", allow: []string{"proto", "internal", "coordinator/state"},
+		folder: "coordinator/permit", allow: []string{"proto", "internal", "coordinator/internal/siteturns", "coordinator/state"},
 		reason: "the authority for limits is driven by the state, not by a session",
 	},
 	{folder: "coordinator/eventlog", allow: []string{"proto", "internal", "coordinator/state"}, tests: []string{"sharding"}, reason: "it keeps events, and knows neither who makes them nor who reads them"},
@@ -134,7 +135,7 @@ var layers = []layer{
 		allow: []string{
 			"proto", "sharding", "internal", "internal/data/dataset/remote",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/imageshare", "coordinator/internal/livehistory",
-			"coordinator/internal/reconcile", "coordinator/internal/taskwaits", "internal/job/fields",
+			"coordinator/internal/reconcile", "coordinator/internal/siteturns", "coordinator/internal/taskwaits", "internal/job/fields",
 		},
 		tests:  []string{"coordinator/journal", "worker/core"},
 		reason: "worker sessions turn messages into commands for the engine; durability is the engine's business",
@@ -191,6 +192,11 @@ var layers = []layer{
 	{
 		folder: "coordinator/internal/points", allow: []string{"proto", "sharding", "internal", "internal/job/outputpaths", "internal/data/dataset", "internal/data/dataset/remote"},
 		reason: "points follow from a spec and its data; it knows no state",
+	},
+	{
+		folder: "coordinator/internal/sitereader",
+		allow:  []string{"proto", "sharding", "internal", "internal/data/dataset", "coordinator/internal/points", "coordinator/internal/siteturns"},
+		reason: "it reads records for the scheduler, and knows no state",
 	},
 	{
 		folder: "coordinator/internal/jobspec",
@@ -431,7 +437,7 @@ var layers = []layer{
 			"proto", "internal/data/chunkstream", "sharding", "internal",
 			"coordinator/blob", "coordinator/journal", "coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/eventlog",
 			"coordinator/engine", "coordinator/rpccode", "coordinator/auth", "coordinator/forward", "coordinator/dispatch", "coordinator/api", "coordinator/awsbatch",
-			"coordinator/internal/earlystop", "coordinator/internal/jobresults", "coordinator/internal/taskusage", "coordinator/internal/receipts",
+			"coordinator/internal/earlystop", "coordinator/internal/jobresults", "coordinator/internal/taskusage", "coordinator/internal/receipts", "coordinator/internal/sitereader",
 		},
 		tests:  []string{"client", "worker", "worker/limit", "internal/data/dataset"},
 		reason: "the server wires the coordinator; workers and clients reach it through the wire only",

@@ -13,6 +13,8 @@ import (
 	"sync"
 
 	"golang.org/x/net/publicsuffix"
+
+	"github.com/volley-batch/volley/internal/text/sitename"
 )
 
 const (
@@ -94,7 +96,7 @@ func (s *cookieStore) mergeCookies(own, sessions []string, page *url.URL) []stri
 	own = slices.Clone(own)
 	var stored []string
 	for _, session := range sessions {
-		e, earlier := s.jars[jarKey{session, siteOf(page)}], stored
+		e, earlier := s.jars[jarKey{session, sitename.Of(page)}], stored
 		if e == nil {
 			continue
 		}

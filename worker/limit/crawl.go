@@ -12,16 +12,13 @@ import (
 	"net"
 	"net/http"
 	"net/http/httputil"
-	"net/netip"
 	"net/url"
 	"strconv"
 	"strings"
 	"time"
 
-	"golang.org/x/net/idna"
-	"golang.org/x/net/publicsuffix"
-
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/sitename"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/internal/robots"
 )
@@ -183,7 +180,7 @@ func pageOf(u *url.URL) (page *url.URL, bare bool, err error) {
 }
 
 func (c *crawler) routeTo(page *url.URL) *route {
-	r := &route{proxy: c.proxy, requester: c.requester, limit: c.limit, target: page, key: siteOf(page), transport: c.egress.crawlTransport}
+	r := &route{proxy: c.proxy, requester: c.requester, limit: c.limit, target: page, key: sitename.Of(page), transport: c.egress.crawlTransport}
 	if c.base != "" {
 		r.cookies = &requestCookies{store: &c.cookies, page: page}
 	}
@@ -218,22 +215,6 @@ func keepsCredentials(from, to *url.URL) bool {
 	return strings.EqualFold(from.Host, to.Host) && (from.Scheme == to.Scheme || to.Scheme == "https")
 }
 
-// siteOf is the key under which a page is paced: its registered domain, or else its host and port.
-func siteOf(page *url.URL) string {
-	host := strings.ToLower(strings.TrimSuffix(page.Hostname(), "."))
-	if _, err := netip.ParseAddr(host); err == nil || !strings.Contains(host, ".") {
-		port := cmp.Or(page.Port(), map[string]string{"http": "80", "https": "443"}[page.Scheme])
-		return net.JoinHostPort(host, port)
-	}
-	if ascii, err := idna.Lookup.ToASCII(host); err == nil {
-		host = ascii
-	}
-	if site, err := publicsuffix.EffectiveTLDPlusOne(host); err == nil {
-		return site
-	}
-	return host
-}
-
 // rulesFor returns the rules of the page's origin. The first caller fetches them and others wait for
 // it. It returns a *noRulesError if they cannot be read.
 func (c *crawler) rulesFor(ctx context.Context, page *url.URL, agent string) (*robots.Rules, error) {
@@ -245,7 +226,7 @@ func (c *crawler) rulesFor(ctx context.Context, page *url.URL, agent string) (*r
 		case rules != nil || err != nil:
 			return rules, err
 		case busy != nil:
-			endWait := c.requester.Waits.noteWait(&volleyv1.LimitUse{Name: c.limit, Key: siteOf(page)}) // the fetch needs a permit
+			endWait := c.requester.Waits.noteWait(&volleyv1.LimitUse{Name: c.limit, Key: sitename.Of(page)}) // the fetch needs a permit
 			select {
 			case <-busy:
 				endWait()

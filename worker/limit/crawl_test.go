@@ -13,7 +13,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"net/url"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -349,28 +348,6 @@ func TestCrawlForbidden(t *testing.T) {
 	}
 	if err := p.Close(); err != nil {
 		t.Error(err)
-	}
-}
-
-func TestSiteOf(t *testing.T) {
-	t.Parallel()
-	for text, want := range map[string]string{
-		"https://www.example.com/a":       "example.com",
-		"http://A.b.Example.co.uk.:8080/": "example.co.uk",
-		"https://jo.github.io/":           "jo.github.io", // somebody else's than mo.github.io
-		"https://github.io/":              "github.io",
-		"https://www.bücher.example/":     "xn--bcher-kva.example",
-		"http://localhost/":               "localhost:80",
-		"http://127.0.0.1:8099/":          "127.0.0.1:8099",
-		"https://[::1]/":                  "[::1]:443",
-	} {
-		u, err := url.Parse(text)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := siteOf(u); got != want {
-			t.Errorf("%s: %s, want %s", text, got, want)
-		}
 	}
 }
 

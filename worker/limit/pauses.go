@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/pausescope"
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/text/sitename"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -121,7 +122,7 @@ func (ps *Pauses) ofPage(limit, address string) *volleyv1.Pause {
 	if err != nil || page.User != nil {
 		return nil
 	}
-	return ps.ofSite(limit, siteOf(page))
+	return ps.ofSite(limit, sitename.Of(page))
 }
 
 // ofSite returns the pause for which the records of a site are postponed, or nil.

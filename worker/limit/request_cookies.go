@@ -9,6 +9,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/text/sitename"
 )
 
 // requestCookies has the cookies of one request for a page, through all its tries.
@@ -50,7 +52,7 @@ func (rc *requestCookies) takeCookies(h http.Header) {
 		if i := slices.IndexFunc(rc.own, hasNameOf(pair)); i >= 0 {
 			rc.storeInSessions(&http.Cookie{Name: replacedPrefix + c.Name, Value: hex.EncodeToString([]byte(rc.own[i])), Domain: c.Domain, Path: c.Path})
 		}
-		scope := http.Cookie{Name: "x", Path: rc.basePath + "/cookies/" + url.PathEscape(siteOf(rc.page)), Expires: c.Expires, MaxAge: c.MaxAge}
+		scope := http.Cookie{Name: "x", Path: rc.basePath + "/cookies/" + url.PathEscape(sitename.Of(rc.page)), Expires: c.Expires, MaxAge: c.MaxAge}
 		if !strings.Contains(pair, ",") { // some clients would see two cookies, the first without the path
 			rc.forClient = append(rc.forClient, pair+strings.TrimPrefix(scope.String(), "x="))
 		}
@@ -59,6 +61,6 @@ func (rc *requestCookies) takeCookies(h http.Header) {
 
 func (rc *requestCookies) storeInSessions(c *http.Cookie) {
 	for _, session := range rc.sessions {
-		rc.store.storeCookie(jarKey{session, siteOf(rc.page)}, rc.page, c)
+		rc.store.storeCookie(jarKey{session, sitename.Of(rc.page)}, rc.page, c)
 	}
 }

@@ -318,6 +318,9 @@ func shardParams(records sharding.Run) string {
 	return fmt.Sprintf(`{"first":%d,"count":%d}`, records.First, records.Count)
 }
 
+// FirstRecordOf returns the first record of a task. The data set must be open.
+func (p *Points) FirstRecordOf(task uint64) uint64 { return p.recordsOf(task).First }
+
 // recordsOf returns the first record of a task and the number of its records,
 // which are successive if the layout is in order. The data set must be open.
 func (p *Points) recordsOf(i uint64) sharding.Run {

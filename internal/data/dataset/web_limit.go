@@ -20,12 +20,17 @@ func WebLimitOf(spec *volleyv1.JobSpec) string {
 	if !spec.GetSpace().GetMap().GetData().GetHasWebCells() {
 		return ""
 	}
+	return cmp.Or(CrawlLimitOf(spec), DefaultWebLimit)
+}
+
+// CrawlLimitOf returns the limit under which all tasks of a job fetch pages; empty: none.
+func CrawlLimitOf(spec *volleyv1.JobSpec) string {
 	for _, v := range spec.GetEnv() {
 		if v.GetName() == "VOLLEY_CRAWL" && v.GetValue() != "" && !strings.Contains(v.GetValue(), "{") {
 			return v.GetValue()
 		}
 	}
-	return cmp.Or(ProxyCrawlLimit(spec), DefaultWebLimit)
+	return ProxyCrawlLimit(spec)
 }
 
 // ProxyCrawlLimit returns the limit that a job's `proxy` has for all other hosts; empty: none.
