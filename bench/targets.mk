@@ -129,6 +129,16 @@ bench-tables: build ## Write embeddings to Parquet on a local S3 server while a 
 	@$(call bench-packages,'dask[distributed]==2027.1.0' numpy==2.6.0 pyarrow==27.0.0)
 	$(BENCH_PYTHON) -B bench/tables/embeddings.py $(TABLES)
 
+# CRAWL_BENCHMARK needs the sizes as flags. Its program is built outside of the network namespace, where modules can be fetched.
+CRAWL_BENCHMARK = cd bench/crawl && $(ONLY_LOOPBACK) $(CURDIR)/.bench/crawl -test.run '^$$' -test.benchtime 1x -volley $(CURDIR)/bin/volley -python $(CURDIR)/$(BENCH_PYTHON)
+
+.PHONY: bench-crawl
+bench-crawl: build ## Crawl 100 sites beside Scrapy, then measure memory by pages (Linux; CRAWL='-pages 100 -rate 2' CRAWL_MEMORY='-pages 30,300')
+	@$(call bench-packages,Scrapy==2.20.0)
+	CGO_ENABLED=0 $(GO) test -c -o .bench/crawl ./bench/crawl
+	$(CRAWL_BENCHMARK) -test.bench . -sites 100 -pages 300 -rate 5 -slow-latency 2s $(CRAWL)
+	$(CRAWL_BENCHMARK) -test.bench ////volley -sites 100 -pages 300,3000 -rate 10 -slow-latency 2s $(CRAWL_MEMORY)
+
 .PHONY: bench-limits
 bench-limits: ## Compare how limits are kept with Redis, gubernator and others; writes docs/reference/performance.md (LIMITS='-rounds 1')
 	@command -v redis-server >/dev/null || { [ "$$(id -u)" = 0 ] && apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends redis-server; }

@@ -33,6 +33,7 @@ var sleepers = map[string]string{
 	"bench/aws_batch_test.go":                        "its client calls at a fixed rate",
 	"coordinator/internal/scaler/driver_rig_test.go": "its helpers are called in the bubbles of the tests",
 	"worker/checkpoint/shared_folder_linux_test.go":  "its helpers are called in the bubbles of the tests",
+	"bench/crawl/sites_linux_test.go":                "its sites answer after a set time",
 	"bench/sbatch_linux_test.go":                     "it polls squeue, as users do",
 	"bench/schedules_test.go":                        "it measures the CPU time of a coordinator that waits",
 	"test/e2e/schedules_killed_test.go":              "its kills and submits come at random moments",
