@@ -29,8 +29,8 @@
 // With Flow.cleanup_at_budget, the budget does not cancel a flow but gives its run a FlowStop. From then on only the
 // steps that clean up start or go on (isCleanup in decider.go), and flow.failed holds. Other steps are cancelled, or
 // skipped with the stop's reason. A step that cleans up is cancelled too if it asks for a permit that does not fit.
-// The next run keeps nothing that has ended without success after the stop, even with mayFail. A repair drops the stop
-// but not the bill, so the next request stops the flow again.
+// The next run keeps nothing that has ended without success after the stop, even with mayFail. A repair drops the stop.
+// That of a live flow gets no fresh budget, so the next request stops it again.
 //
 // # Repairs
 //

@@ -50,6 +50,7 @@ func PlanRepair(r *Run, order Repair) (*journalv1.FlowRun, error) {
 		return nil, nil
 	}
 	next.Number, next.Events, next.EarlierEvents = next.Number+1, nil, eventsOfUnchanged(r.Graph, r.Events(), p.losesEvents)
+	next.Stop = nil
 	return next, nil
 }
 
@@ -62,6 +63,7 @@ func (p *repairer) repairStep(i int, s *journalv1.StepRun) (*journalv1.StepRun, 
 	p.losesEvents[i] = followsForced || written.followsAny(p.losesEvents)
 	isOrdered := forced || p.followsFrom[i] || isSkipped && outcomeOf(s) != succeeded
 	wasCutOff := s.GetJob() == 0 && outcomeOf(s) != succeeded && written.followsAny(p.changes)
+	wasCutOff = wasCutOff || p.run.wasSkippedByStop(i)
 	endsAnew := written.namesFlow && written.followsAny(p.restarts) && s.GetMark() == nil // it may tidy up after them
 	takesFailed := p.Mark == nil && len(p.Choice.GetFrom())+len(p.Choice.GetOnly()) == 0
 	switch {

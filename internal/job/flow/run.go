@@ -75,6 +75,13 @@ func (r *Run) IsComplete() bool {
 	return r.State.GetStop() == nil
 }
 
+// wasSkippedByStop reports whether step i was skipped after FlowRun.stop.
+func (r *Run) wasSkippedByStop(i int) bool {
+	s := r.State.GetSteps()[i]
+	isSkipped := s.GetState() == Skipped && !s.GetKept()
+	return r.State.GetStop() != nil && isSkipped && s.GetOutdated()
+}
+
 // hasOwnJob reports whether a step was submitted in this run.
 func hasOwnJob(s *journalv1.StepRun) bool { return s.GetTries() > 0 && !s.GetKept() }
 

@@ -3,10 +3,12 @@
 package flow
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -60,6 +62,29 @@ func TestWhatFollowsAStopAtTheBudget(t *testing.T) {
 		if got := describeDecisions(run.Decide(tokyoNoon), 2); got != tt.want {
 			t.Errorf("%s, %v while paid is %v: got %q, want %q", tt.step, tt.is.GetState(), tt.paid.GetState(), got, tt.want)
 		}
+	}
+}
+
+func TestRepairTakesUpWhatAStopHasLeftOut(t *testing.T) {
+	t.Parallel()
+	f := parseFlow(t, "paid", "beside | event.go", "monday")
+	g, err := Compile(f)
+	if err != nil {
+		t.Fatal(err)
+	}
+	run := &Run{Graph: g, State: &journalv1.FlowRun{Stop: &journalv1.FlowStop{Reason: "no money"}, Steps: []*journalv1.StepRun{
+		{State: Failed, Job: 2, Tries: 1, Outdated: true}, {State: Skipped, Outdated: true}, {State: Skipped},
+	}}}
+	next, err := PlanRepair(run, Repair{Choice: f, MarkedStep: "paid", Mark: &volleyv1.StepMark{Reason: "done by hand"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var states []volleyv1.StepState
+	for _, s := range next.GetSteps() {
+		states = append(states, s.GetState())
+	}
+	if want := []volleyv1.StepState{Succeeded, Waiting, Skipped}; next.GetStop() != nil || !slices.Equal(states, want) {
+		t.Errorf("stop %v and steps %v, want none and %v", next.GetStop(), states, want)
 	}
 }
 
