@@ -96,8 +96,13 @@ func runRerun(ctx context.Context, a *app, name string, req *volleyv1.RerunJobRe
 		n, all := answer.GetChildren(), !req.GetFailedOnly()
 		var job *volleyv1.Job // nil: the details that it would add are not printed
 		skips := false
+		isIncremental := false
 		if d, err := s.Job(ctx, client.Ref{ID: ref.ID}); err == nil {
 			job, skips = d.Job, d.Spec.GetSpace().GetMap().GetOnError() == volleyv1.OnError_ON_ERROR_SKIP
+			isIncremental = d.Spec.GetSpace().GetMap().GetGrow().GetIncremental()
+		}
+		if isIncremental && n > 0 {
+			defer fmt.Fprintln(a.out, "a rerun keeps the crawl's records; if a cursor among them has expired, run the job file again")
 		}
 		if skips && !all && job.GetRecords().GetFailed() > 0 {
 			defer fmt.Fprintln(a.out, "to try skipped records again, run the job file again")

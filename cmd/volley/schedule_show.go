@@ -186,10 +186,12 @@ func scheduleFacts(s *volleyv1.ScheduleStatus, style render.Style) *facts {
 	addNamedJobFacts(f, spec)
 	var copied []*volleyv1.Input
 	hasMap, hasIncrementalMap := false, false
+	hasIncrementalCrawl := false
 	for _, step := range slices.Concat([]*volleyv1.FlowStep{{Spec: spec}}, spec.GetFlow().GetSteps()) {
 		if m := step.GetSpec().GetSpace().GetMap(); m != nil {
 			isDaily := step.GetNoReuse() || m.GetEachDay() || binding.ChangesDaily(step.GetSpec())
 			hasMap, hasIncrementalMap = true, hasIncrementalMap || !isDaily
+			hasIncrementalCrawl = hasIncrementalCrawl || (!isDaily && m.GetGrow().GetIncremental())
 		}
 		if step.GetSpec().GetWorkdir() == "" {
 			copied = append(copied, step.GetSpec().GetInputs()...)
@@ -200,6 +202,8 @@ func scheduleFacts(s *volleyv1.ScheduleStatus, style render.Style) *facts {
 		f.add("files", "a snapshot of %s; after a change, create the schedule again", inputNames(copied))
 	}
 	switch reuses := s.GetSchedule().GetReuseRecords(); {
+	case hasIncrementalCrawl && reuses:
+		f.add("records", `read anew for each run, which leaves out those that are done, unless their rows have "reuse": false`)
 	case hasIncrementalMap && reuses:
 		f.add("records", "read anew for each run, which leaves out those that are done; with `map.eachDay: true`, each day runs all")
 	case hasMap && reuses:

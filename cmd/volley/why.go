@@ -13,6 +13,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/progress"
+	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/job/queuelimits"
 	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/finding"
@@ -100,6 +101,10 @@ func runWhy(ctx context.Context, a *app, name string) error {
 			addGPUUseFact(&f, d.GetJob())
 		}
 		if !ref.Child && d.GetJob().GetFlow() {
+			if d.GetJob().GetBill().GetStoppedAtBudget() && d.GetJob().GetSummary() != nil {
+				d.Job.Summary.Steps = nil // the reason names them, and tells those that were not run from those that failed
+				f.add("bill", "%s", bill.DetailedText(d.GetJob().GetBill().GetTotal()))
+			}
 			f.rows = append(f.rows, render.SummaryLines(d.GetJob().GetSummary())...)
 		}
 		addQueueLimitsFact(&f, d)

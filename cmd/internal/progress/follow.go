@@ -148,7 +148,7 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 			job = e.job
 			warnings = f.Warnings
 			f.showTaskWarnings(ctx, job)
-			f.Stopping = f.Stopping || job.GetBill().GetStoppedAtBudget()
+			f.Stopping = f.Stopping || (job.GetBill().GetStoppedAtBudget() && job.GetCancelled()) // else a flow cleans up
 			if f.StopWhen != nil && !client.Terminal(job.State) && f.StopWhen(job) {
 				f.fetchDetails(ctx, job, time.Now(), true)
 				return job, ErrStopped
