@@ -24,7 +24,9 @@ func TestForbidsReuse(t *testing.T) {
 		{`reuse`, false, false},
 		{``, false, false},
 	} {
-		if forbids, onlyList := ForbidsReuse([]byte(tt.row)), IsOnlyList([]byte(tt.row)); forbids != tt.forbids || onlyList != tt.onlyList {
+		forbids := ForbidsReuse([]byte(tt.row))
+		onlyList := IsOnlyList([]byte(tt.row))
+		if forbids != tt.forbids || onlyList != tt.onlyList {
 			t.Errorf("%s: forbids reuse: %t, is only a list: %t", tt.row, forbids, onlyList)
 		}
 	}
