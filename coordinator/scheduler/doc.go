@@ -59,6 +59,9 @@
 // The tasks of a crawl are not granted in the order of their indexes, but as their sites have permits (crawls.go, and
 // package siteturns). While none has its turn, the job keeps no room from others, see state.SiteHints.
 //
+// The shape and the concurrency of a paced job (see package pacer) change while it runs. Its leases are not topped up
+// on a worker that has become overfull by that.
+//
 // # Separate jobs
 //
 // A job with one task has no backlog of its own. Once eight like jobs were short in a row (recentDurations), the

@@ -378,6 +378,11 @@ func explainRunnable(s *state.State, j *state.Job, what, waits string, h Hints, 
 
 func explainConcurrency(j *state.Job, what, waits string, r *volleyv1.ExplainJobResponse) {
 	r.Tier = volleyv1.WaitTier_WAIT_TIER_LIMIT
+	if j.OwnConcurrency() == 0 {
+		r.Reason = fmt.Sprintf("%s %s: Volley runs %d at once, and adds more while the job's limit has room and that makes it faster", what, waits, j.Concurrency())
+		r.Remedy = fmt.Sprintf("`volley update %d -j N` sets another number", j.ID)
+		return
+	}
 	r.Reason = fmt.Sprintf("%s %s: the job's own `concurrency: %d` is used up", what, waits, j.Concurrency())
 	r.Remedy = "raise `concurrency` in the job file"
 	if j.Concurrency() != j.Spec.GetConcurrency() {

@@ -456,7 +456,10 @@ func (r *round) grantInPool(j *state.Job, w *state.Worker) bool {
 		have, slots = lease.Remaining(), lease.Slots()
 	}
 	fit := min(r.slotsInTurn(w, fits(w.Room(), j.Shape)), j.ConcurrencyLeft(), quota, r.maxPerTurn(j), gap)
-	if j.WaitsForPermits() {
+	if j.IsPaced() && isOverfull(w) {
+		return false
+	}
+	if j.WaitsForPermits() && !j.IsPaced() { // a pace bounds the tasks that wait, and a retry must not wait for all others
 		fit = 0
 		if lease != nil && lease.WaitingForPermits() > 0 {
 			slots = min(lease.Parallel, slots+min(j.ConcurrencyLeft(), quota))
@@ -498,6 +501,13 @@ func (r *round) grantInPool(j *state.Job, w *state.Worker) bool {
 	op.Attempt = attempt
 	r.emitRuns(j, w, op, have, runs)
 	return true
+}
+
+// isOverfull reports whether more is reserved on a worker than it has, as after the tasks of a paced job have grown.
+// Their leases then run down until they fit.
+func isOverfull(w *state.Worker) bool {
+	free := w.Free()
+	return free.CPUMilli < 0 || free.Memory < 0
 }
 
 // stopsInOrder reports whether a job runs a set number of tasks at once, and ends at its first failure. A worker would

@@ -98,6 +98,9 @@ func (f warmFeeder) mayExtend(j *state.Job, l *state.Lease, w *state.Worker) boo
 	if w.HasFullDisk() || j.ExceedsConcurrency() || tasksAllowedByDisk(f.r.s, j, w) == 0 {
 		return false
 	}
+	if j.IsPaced() && isOverfull(w) {
+		return false
+	}
 	s := f.r.s
 	return j.Live() && j.NextAttempt() == 1 && j.MayExtend(l) && l.Need() == j.Shape && !j.MeasuringGPUUse() &&
 		w.Status == state.NodeReady && w.DevicesUsable(l) && j.Place.Matches(w) && !jobOutlivesWorker(s, j, w) &&

@@ -106,6 +106,9 @@ func BillOfRun(j *Job) (ofRun, before *volleyv1.Bill) {
 	return bill.Since(bill.Total(j.bill.GetLimits()), j.bill.GetBeforeRun()), j.bill.GetBeforeRun()
 }
 
+// BillsByLimit returns what a job has used in all its runs, sorted by name. It must not be written to.
+func BillsByLimit(j *Job) []*volleyv1.LimitBill { return j.bill.GetLimits() }
+
 // BudgetOwners returns the jobs whose budgets hold for the tasks of j: j or its sweep, and its flow.
 func BudgetOwners(st *State, j *Job) (owners []*Job) {
 	for ; j != nil; j = wholeOf(&st.jobs, j) {

@@ -91,7 +91,9 @@ func billWarnings(j *Job) []*volleyv1.Finding {
 }
 
 // BillHints returns JobBill.hints.
-func BillHints(j *Job) []*volleyv1.Finding { return bill.Hints(j.bill.GetLimits()) }
+func BillHints(j *Job) []*volleyv1.Finding {
+	return finding.Append(bill.Hints(j.bill.GetLimits()), j.pace.GetIdleQuota())
+}
 
 // fillBillWarnings gives a described job the findings of its bill. Without them, a client would take the bill's sentences
 // for those of an older coordinator, and show them whatever the rules say.

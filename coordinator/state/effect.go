@@ -76,6 +76,11 @@ type LimitEffect struct {
 	Limit *volleyv1.Limit
 }
 
+// TaskSizeEffect says that the tasks of a job reserve another size, also those that run.
+type TaskSizeEffect struct{ Size *volleyv1.TaskSize }
+
+func (TaskSizeEffect) effect() {}
+
 // TimeoutEffect says that a job has another time limit, also for the attempts that run.
 type TimeoutEffect struct {
 	Job       uint64

@@ -144,8 +144,25 @@ func (j *Job) Priority() int32 {
 	return j.Spec.GetPriority()
 }
 
-// Concurrency that the job has now; 0: no bound. After an update more tasks than that may still run.
-func (j *Job) Concurrency() uint64 {
+// Concurrency is how many of its tasks may run at once; 0: any number.
+func (j *Job) Concurrency() uint64 { return cmp.Or(j.OwnConcurrency(), j.pace.GetConcurrency()) }
+
+// Pace is what the leader has concluded from its tasks in this run; nil: nothing. It must not be written to.
+func (j *Job) Pace() *journalv1.JobPace { return j.pace }
+
+// IsPaced reports whether its tasks reserve only what they were seen to use. It has a Concurrency then.
+func (j *Job) IsPaced() bool { return j.pace.GetConcurrency() > 0 }
+
+// TaskSize tells workers what its tasks reserve.
+func (j *Job) TaskSize() *volleyv1.TaskSize {
+	return &volleyv1.TaskSize{Job: j.ID, CpuMilli: j.Shape.CPUMilli, MemoryBytes: j.Shape.Memory}
+}
+
+// EndedAttempts counts the attempts of its tasks that have a result.
+func (j *Job) EndedAttempts() uint64 { return j.attempts }
+
+// OwnConcurrency is the Concurrency of its spec, or of the last update of that; 0: none.
+func (j *Job) OwnConcurrency() uint64 {
 	if j.hasChangedConcurrency() {
 		return j.updates.GetConcurrency()
 	}
@@ -379,6 +396,9 @@ func (j *Job) MayQueueAsArray() bool {
 
 // needsOnlyRoom reports whether each task is one process, which needs nothing but room to start.
 func (j *Job) needsOnlyRoom() bool {
+	if j.Spec.GetResources().GetAutoCpu() { // the size of its slots changes
+		return false
+	}
 	needsOnlyCPUs := j.multiNode == nil && j.Shape.GPU == 0 && !j.Shape.Exclusive
 	return needsOnlyCPUs && !sharding.StartsWithPermit(j.Spec) && j.Spec.GetSpace().GetMap() == nil
 }
@@ -1444,6 +1464,7 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 		m.Reasons = append(m.Reasons, r.status, r.detail)
 	}
 	m.Updates = j.updates
+	m.Pace = j.pace
 	m.MoreSatisfied = j.moreSatisfied
 	snapshotFindings(m, j)
 	return m
@@ -1471,6 +1492,8 @@ func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 		taskRecords: taskRecords{chunks: map[uint64]*chunk{}, origins: unpackOrigins(m.GetTaken())},
 	}
 	j.updates = m.GetUpdates()
+	j.pace = m.GetPace()
+	j.Shape = pacedShape(j.Spec, j.pace)
 	if len(j.depends) > dependsPerWord {
 		j.moreSatisfied = m.GetMoreSatisfied()
 	}

@@ -652,6 +652,7 @@ func (lc *jobLifecycle) reopen(j *Job) {
 	j.fatalWarning = nil
 	setReasonsToWait(lc, j, j.IsHeld(), j.Spec.GetNotBefore() > lc.step.now)
 	renewBudget(j)
+	setPace(lc, j, nil)
 	companions := j.companions
 	j.jobLinks = j.withCompanions(nil, "")
 	lc.purgeCompanions(companions)

@@ -42,6 +42,8 @@ type jobProgress struct {
 	heldByOverlap bool
 	// updates override the spec, see mergeUpdates; nil: there are none. They are replaced, and never written to.
 	updates *journalv1.JobUpdate
+	// pace is the last of this run; nil: none. It is replaced, and never written to.
+	pace *journalv1.JobPace
 
 	// reads is what workers have seen its tasks use; nil: none has said. It is replaced, and never written to.
 	reads *volleyv1.Reads
@@ -91,6 +93,9 @@ func newJobProgress(countInterruptions bool) *jobProgress {
 
 // isBlank reports whether p says the same as newJobProgress(true).
 func (p *jobProgress) isBlank() bool {
+	if p.pace != nil {
+		return false
+	}
 	if p.fatalWarning != nil || p.updates != nil || len(p.findings)+p.reasonsWithFindings > 0 {
 		return false
 	}

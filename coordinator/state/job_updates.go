@@ -90,7 +90,7 @@ func updatesOfPoint(sweep *Job) *journalv1.JobUpdate {
 
 // applyUpdates gives a live job other updates, and acts on the differences.
 func applyUpdates(lc *jobLifecycle, j *Job, updates *journalv1.JobUpdate) {
-	before := Job{Spec: j.Spec, jobProgress: &jobProgress{updates: j.updates}}
+	before := Job{Spec: j.Spec, jobProgress: &jobProgress{updates: j.updates, pace: j.pace}}
 	setUpdates(lc, j, updates)
 	if j.TimeoutMS() != before.TimeoutMS() {
 		lc.step.emit(TimeoutEffect{Job: j.ID, TimeoutMS: j.TimeoutMS()})

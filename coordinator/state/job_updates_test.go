@@ -24,6 +24,8 @@ func updateSeed(f *testing.F, id uint64) []byte {
 		updateEntry(&journalv1.JobUpdate{Job: id, Held: new(false), TooEarly: new(false), TimeoutMs: new(int64(5))}),
 		updateEntry(&journalv1.JobUpdate{Job: 1, Held: new(true), Priority: new(int32(2)), Concurrency: new(uint64(1))}),
 		updateEntry(&journalv1.JobUpdate{Job: id, SealedS3Credentials: []byte("sealed")}),
+		{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: 9, Array: true, Spec: &volleyv1.JobSpec{Name: "paced", Resources: &volleyv1.Resources{AutoCpu: true}}}}},
+		{Op: &journalv1.Entry_JobPace{JobPace: &journalv1.JobPace{Job: id + 1, CpuMilli: 10, MemoryBytes: 5, Concurrency: 4}}},
 	}})
 	if err != nil {
 		f.Fatal(err)

@@ -73,6 +73,20 @@ func (t *leaseTable) changed(j *Job, l *Lease) {
 	t.workers.updateOrder(w)
 }
 
+// resize changes what each slot of a lease without devices is charged with. Its worker may be overfull then.
+func (t *leaseTable) resize(j *Job, l *Lease, need Shape) {
+	w := t.workers.byNum[l.Worker]
+	charge := func(sign int64) {
+		t.quotas.countSlots(j, l, sign*int64(l.slots))
+		w.addUsage(l, sign*int64(l.charged))
+		w.addLendingUsage(l, sign*int64(l.loan.counted))
+	}
+	charge(-1)
+	l.need = need
+	charge(1)
+	t.changed(j, l)
+}
+
 // countLoan brings the worker's usage up to date with the loan of a lease.
 func countLoan(l *Lease, w *Worker) {
 	w.addLendingUsage(l, int64(l.Lending())-int64(l.loan.counted))
@@ -285,7 +299,7 @@ func (t *leaseTable) restore(m *journalv1.SnapshotLease) error {
 	if j == nil || w == nil {
 		return fmt.Errorf("lease %d: no job %d or worker %d", m.GetId(), m.GetJob(), m.GetWorker())
 	}
-	l := &Lease{ID: m.GetId(), Job: j.ID, Worker: w.Num, Attempt: m.GetAttempt(), Parallel: m.GetParallel(), need: taskShape(j.Spec)}
+	l := &Lease{ID: m.GetId(), Job: j.ID, Worker: w.Num, Attempt: m.GetAttempt(), Parallel: m.GetParallel(), need: pacedShape(j.Spec, j.pace)}
 	l.pool = PoolOfEntry(j, m.GetPool())
 	if l.devices = m.GetDevices(); len(l.devices) > 0 {
 		l.need.Share, l.need.DeviceMemory = m.GetShareMilli(), m.GetDeviceMemory()

@@ -318,6 +318,8 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return releaseParts(s, op.ReleaseParts)
 	case *journalv1.Entry_JobPin:
 		return pinJob(s, op.JobPin)
+	case *journalv1.Entry_JobPace:
+		return paceJob(&s.lifecycle, op.JobPace)
 	case *journalv1.Entry_JobUpdate:
 		if len(op.JobUpdate.GetSealedS3Credentials()) > 0 {
 			return renewCredentials(s, op.JobUpdate)

@@ -215,6 +215,7 @@ var table = []message{
 		{"serve_lines", 7, nobody, identity, ""},
 		{"grow", 8, both, 0, "map.grow"},
 		{"batch", 9, both, 0, "map.batch"},
+		{"has_many_tasks", 6, nobody, incidental, ""},
 		{"columns", 9, both, 0, "map.columns"},
 		{"typed", 9, both, 0, "map.typed"},
 		{"copy", 9, both, 0, "map.copy"},
@@ -287,6 +288,7 @@ var table = []message{
 		{"gpu", 6, nobody, public, "resources.gpu"},
 		{"gpu_request", 6, nobody, public, "resources.gpu"},
 		{"exclusive", 6, nobody, public, "resources.exclusive"},
+		{"auto_cpu", 11, coordinator, public, "resources.cpu: auto"}, // no job is paced while there are older workers
 		{"disk_bytes", 10, both, public, "resources.disk"},
 		{"memory_from_queue", 10, nobody, public | incidental, ""},
 		{"disk_from_queue", 10, nobody, public | incidental, ""},

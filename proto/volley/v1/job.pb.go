@@ -4294,6 +4294,9 @@ type Map struct {
 	// With `serve` and without `shard`: tasks get a multiple of so many records.
 	// 0: any number. This and the following need Hello.knows_format9.
 	Batch uint32 `protobuf:"varint,12,opt,name=batch,proto3" json:"batch,omitempty"`
+	// With `serve` and without `shard`: there are enough tasks for hundreds of
+	// processes. An older coordinator may ignore it.
+	HasManyTasks bool `protobuf:"varint,1230,opt,name=has_many_tasks,json=hasManyTasks,proto3" json:"has_many_tasks,omitempty"`
 	// The only columns that are read, and that identify a record. Empty: all.
 	Columns []string `protobuf:"bytes,13,rep,name=columns,proto3" json:"columns,omitempty"`
 	// The program reads columns with one type each, which DataSet.schema states.
@@ -4459,6 +4462,13 @@ func (x *Map) GetBatch() uint32 {
 		return x.Batch
 	}
 	return 0
+}
+
+func (x *Map) GetHasManyTasks() bool {
+	if x != nil {
+		return x.HasManyTasks
+	}
+	return false
 }
 
 func (x *Map) GetColumns() []string {
@@ -5104,6 +5114,11 @@ type Resources struct {
 	GpuRequest *GpuRequest `protobuf:"bytes,4,opt,name=gpu_request,json=gpuRequest,proto3" json:"gpu_request,omitempty"`
 	// The task gets the node to itself.
 	Exclusive bool `protobuf:"varint,5,opt,name=exclusive,proto3" json:"exclusive,omitempty"`
+	// If the tasks take permits and mostly wait, they reserve only the CPU and the
+	// memory that they were seen to use, and so many run at once as fill the limit.
+	// Only JobSpec.concurrency replaces that number. Without effect if `cpu_milli`,
+	// `gpu` or `exclusive` is set, or on a multi-node job.
+	AutoCpu bool `protobuf:"varint,1230,opt,name=auto_cpu,json=autoCpu,proto3" json:"auto_cpu,omitempty"`
 	// Set by the coordinator: `memory_bytes` or `disk_bytes` comes from the queue.
 	MemoryFromQueue bool `protobuf:"varint,6921,opt,name=memory_from_queue,json=memoryFromQueue,proto3" json:"memory_from_queue,omitempty"`
 	DiskFromQueue   bool `protobuf:"varint,6922,opt,name=disk_from_queue,json=diskFromQueue,proto3" json:"disk_from_queue,omitempty"`
@@ -5175,6 +5190,13 @@ func (x *Resources) GetGpuRequest() *GpuRequest {
 func (x *Resources) GetExclusive() bool {
 	if x != nil {
 		return x.Exclusive
+	}
+	return false
+}
+
+func (x *Resources) GetAutoCpu() bool {
+	if x != nil {
+		return x.AutoCpu
 	}
 	return false
 }
@@ -8902,7 +8924,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x03max\x18\x02 \x01(\x03R\x03max\x12\x12\n" +
 	"\x04step\x18\x03 \x01(\x03R\x04step\x12&\n" +
 	"\x05scale\x18\x04 \x01(\x0e2\x10.volley.v1.ScaleR\x05scale\x12\x14\n" +
-	"\x05steps\x18\x05 \x01(\x04R\x05steps\"\xd6\a\n" +
+	"\x05steps\x18\x05 \x01(\x04R\x05steps\"\xfd\a\n" +
 	"\x03Map\x12\x12\n" +
 	"\x04over\x18\x01 \x01(\tR\x04over\x12 \n" +
 	"\bwarnings\x18n \x03(\tB\x04\x80\xd3\x18\bR\bwarnings\x12,\n" +
@@ -8919,7 +8941,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\vserve_lines\x18\v \x01(\bB\x04\x80\xd3\x18\aR\n" +
 	"serveLines\x12*\n" +
 	"\x04grow\x18\x96\x01 \x01(\v2\x0f.volley.v1.GrowB\x04\x80\xd3\x18\bR\x04grow\x12\x1a\n" +
-	"\x05batch\x18\f \x01(\rB\x04\x80\xd3\x18\tR\x05batch\x12\x1e\n" +
+	"\x05batch\x18\f \x01(\rB\x04\x80\xd3\x18\tR\x05batch\x12%\n" +
+	"\x0ehas_many_tasks\x18\xce\t \x01(\bR\fhasManyTasks\x12\x1e\n" +
 	"\acolumns\x18\r \x03(\tB\x04\x80\xd3\x18\tR\acolumns\x12\x1a\n" +
 	"\x05typed\x18\x0e \x01(\bB\x04\x80\xd3\x18\tR\x05typed\x12\x18\n" +
 	"\x04copy\x18\x0f \x01(\bB\x04\x80\xd3\x18\tR\x04copy\x12!\n" +
@@ -8987,14 +9010,15 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x04rows\x18\x01 \x01(\x04H\x00R\x04rows\x12\x16\n" +
 	"\x05bytes\x18\x02 \x01(\x04H\x00R\x05bytes\x12\x1d\n" +
 	"\ttarget_ms\x18\x03 \x01(\x03H\x00R\btargetMsB\x04\n" +
-	"\x02by\"\xbb\x02\n" +
+	"\x02by\"\xdd\x02\n" +
 	"\tResources\x12\x1b\n" +
 	"\tcpu_milli\x18\x01 \x01(\x03R\bcpuMilli\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x03R\vmemoryBytes\x12\x10\n" +
 	"\x03gpu\x18\x03 \x01(\x03R\x03gpu\x126\n" +
 	"\vgpu_request\x18\x04 \x01(\v2\x15.volley.v1.GpuRequestR\n" +
 	"gpuRequest\x12\x1c\n" +
-	"\texclusive\x18\x05 \x01(\bR\texclusive\x121\n" +
+	"\texclusive\x18\x05 \x01(\bR\texclusive\x12 \n" +
+	"\bauto_cpu\x18\xce\t \x01(\bB\x04\x80\xd3\x18\vR\aautoCpu\x121\n" +
 	"\x11memory_from_queue\x18\x896 \x01(\bB\x04\x80\xd3\x18\n" +
 	"R\x0fmemoryFromQueue\x12-\n" +
 	"\x0fdisk_from_queue\x18\x8a6 \x01(\bB\x04\x80\xd3\x18\n" +

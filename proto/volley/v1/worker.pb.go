@@ -240,7 +240,9 @@ type ConnectRequest struct {
 	CpuLoans []*CpuLoan `protobuf:"bytes,511,rep,name=cpu_loans,json=cpuLoans,proto3" json:"cpu_loans,omitempty"`
 	// Changes since the Hello, after which no device has any. Sent only with
 	// Welcome.heeds_foreign_use.
-	ForeignUses   []*ForeignUse `protobuf:"bytes,785,rep,name=foreign_uses,json=foreignUses,proto3" json:"foreign_uses,omitempty"`
+	ForeignUses []*ForeignUse `protobuf:"bytes,785,rep,name=foreign_uses,json=foreignUses,proto3" json:"foreign_uses,omitempty"`
+	// Not journaled; sent about twice a second for the jobs that take permits.
+	JobLoads      []*JobLoad `protobuf:"bytes,1230,rep,name=job_loads,json=jobLoads,proto3" json:"job_loads,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -467,6 +469,13 @@ func (x *ConnectRequest) GetCpuLoans() []*CpuLoan {
 func (x *ConnectRequest) GetForeignUses() []*ForeignUse {
 	if x != nil {
 		return x.ForeignUses
+	}
+	return nil
+}
+
+func (x *ConnectRequest) GetJobLoads() []*JobLoad {
+	if x != nil {
+		return x.JobLoads
 	}
 	return nil
 }
@@ -2711,8 +2720,10 @@ type ConnectResponse struct {
 	JobTimeouts []*JobTimeout `protobuf:"bytes,1170,rep,name=job_timeouts,json=jobTimeouts,proto3" json:"job_timeouts,omitempty"`
 	// Sent like `job_timeouts`.
 	RenewedCredentials []*RenewedCredentials `protobuf:"bytes,1210,rep,name=renewed_credentials,json=renewedCredentials,proto3" json:"renewed_credentials,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Sent like `job_timeouts`. A Welcome ends those of earlier sessions.
+	TaskSizes     []*TaskSize `protobuf:"bytes,1230,rep,name=task_sizes,json=taskSizes,proto3" json:"task_sizes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConnectResponse) Reset() {
@@ -2923,6 +2934,13 @@ func (x *ConnectResponse) GetJobTimeouts() []*JobTimeout {
 func (x *ConnectResponse) GetRenewedCredentials() []*RenewedCredentials {
 	if x != nil {
 		return x.RenewedCredentials
+	}
+	return nil
+}
+
+func (x *ConnectResponse) GetTaskSizes() []*TaskSize {
+	if x != nil {
+		return x.TaskSizes
 	}
 	return nil
 }
@@ -4750,7 +4768,7 @@ var File_volley_v1_worker_proto protoreflect.FileDescriptor
 
 const file_volley_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x14volley/v1/bill.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x17volley/v1/refusal.proto\x1a\x16volley/v1/reread.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x1cvolley/v1/unix_account.proto\x1a\x15volley/v1/usage.proto\x1a\x14volley/v1/wait.proto\"\x86\n" +
+	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x14volley/v1/bill.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/load.proto\x1a\x15volley/v1/login.proto\x1a\x16volley/v1/metric.proto\x1a\x15volley/v1/reads.proto\x1a\x17volley/v1/refusal.proto\x1a\x16volley/v1/reread.proto\x1a\x17volley/v1/silence.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x1cvolley/v1/unix_account.proto\x1a\x15volley/v1/usage.proto\x1a\x14volley/v1/wait.proto\"\xb8\n" +
 	"\n" +
 	"\x0eConnectRequest\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\x12)\n" +
@@ -4784,7 +4802,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\runix_accounts\x18\xfe5 \x01(\v2\x17.volley.v1.NodeAccountsR\funixAccounts\x124\n" +
 	"\bsilences\x18\xdc\v \x01(\v2\x17.volley.v1.TaskSilencesR\bsilences\x120\n" +
 	"\tcpu_loans\x18\xff\x03 \x03(\v2\x12.volley.v1.CpuLoanR\bcpuLoans\x129\n" +
-	"\fforeign_uses\x18\x91\x06 \x03(\v2\x15.volley.v1.ForeignUseR\vforeignUsesB\x0e\n" +
+	"\fforeign_uses\x18\x91\x06 \x03(\v2\x15.volley.v1.ForeignUseR\vforeignUses\x120\n" +
+	"\tjob_loads\x18\xce\t \x03(\v2\x12.volley.v1.JobLoadR\bjobLoadsB\x0e\n" +
 	"\f_store_error\"i\n" +
 	"\bDiskRoom\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x16\n" +
@@ -4994,7 +5013,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x04done\x18\x02 \x03(\x04B\x04\x80\xd3\x18\aR\x04done\x12\x1c\n" +
 	"\x06failed\x18\x03 \x03(\x04B\x04\x80\xd3\x18\aR\x06failed\x12\x18\n" +
 	"\x04rows\x18\x04 \x01(\fB\x04\x80\xd3\x18\aR\x04rows\x12\x1a\n" +
-	"\x05tasks\x18\x05 \x01(\x04B\x04\x80\xd3\x18\aR\x05tasks\"\xe7\t\n" +
+	"\x05tasks\x18\x05 \x01(\x04B\x04\x80\xd3\x18\aR\x05tasks\"\x9c\n" +
+	"\n" +
 	"\x0fConnectResponse\x12,\n" +
 	"\awelcome\x18\x01 \x01(\v2\x12.volley.v1.WelcomeR\awelcome\x12(\n" +
 	"\x04jobs\x18\x02 \x03(\v2\x14.volley.v1.WorkerJobR\x04jobs\x12(\n" +
@@ -5028,7 +5048,9 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x06pauses\x18\xfe\x03 \x01(\v2\x11.volley.v1.PausesR\x06pauses\x12-\n" +
 	"\x06limits\x18\xbc\x05 \x01(\v2\x14.volley.v1.LimitListR\x06limits\x129\n" +
 	"\fjob_timeouts\x18\x92\t \x03(\v2\x15.volley.v1.JobTimeoutR\vjobTimeouts\x12O\n" +
-	"\x13renewed_credentials\x18\xba\t \x03(\v2\x1d.volley.v1.RenewedCredentialsR\x12renewedCredentialsB\n" +
+	"\x13renewed_credentials\x18\xba\t \x03(\v2\x1d.volley.v1.RenewedCredentialsR\x12renewedCredentials\x123\n" +
+	"\n" +
+	"task_sizes\x18\xce\t \x03(\v2\x13.volley.v1.TaskSizeR\ttaskSizesB\n" +
 	"\n" +
 	"\b_drained\"A\n" +
 	"\x12RenewedCredentials\x12\x10\n" +
@@ -5273,31 +5295,33 @@ var file_volley_v1_worker_proto_goTypes = []any{
 	(*TaskWaits)(nil),          // 51: volley.v1.TaskWaits
 	(*NodeAccounts)(nil),       // 52: volley.v1.NodeAccounts
 	(*TaskSilences)(nil),       // 53: volley.v1.TaskSilences
-	(*Resources)(nil),          // 54: volley.v1.Resources
-	(*Label)(nil),              // 55: volley.v1.Label
-	(*InterruptedAttempt)(nil), // 56: volley.v1.InterruptedAttempt
-	(*ImageSupport)(nil),       // 57: volley.v1.ImageSupport
-	(*NodeLogin)(nil),          // 58: volley.v1.NodeLogin
-	(*BillReport)(nil),         // 59: volley.v1.BillReport
-	(*Finding)(nil),            // 60: volley.v1.Finding
-	(*PostponedTasks)(nil),     // 61: volley.v1.PostponedTasks
-	(*Reads)(nil),              // 62: volley.v1.Reads
-	(*StageTimes)(nil),         // 63: volley.v1.StageTimes
-	(*PermitResponse)(nil),     // 64: volley.v1.PermitResponse
-	(*ImageSource)(nil),        // 65: volley.v1.ImageSource
-	(*ImagePull)(nil),          // 66: volley.v1.ImagePull
-	(*WantedAccounts)(nil),     // 67: volley.v1.WantedAccounts
-	(*Pauses)(nil),             // 68: volley.v1.Pauses
-	(*Limit)(nil),              // 69: volley.v1.Limit
-	(*EnvVar)(nil),             // 70: volley.v1.EnvVar
-	(*JobSpec)(nil),            // 71: volley.v1.JobSpec
-	(*AddedRecord)(nil),        // 72: volley.v1.AddedRecord
-	(LogStream)(0),             // 73: volley.v1.LogStream
-	(*LogQuery)(nil),           // 74: volley.v1.LogQuery
-	(*RereadRequest)(nil),      // 75: volley.v1.RereadRequest
-	(*LeftFilesQuery)(nil),     // 76: volley.v1.LeftFilesQuery
-	(*StacksQuery)(nil),        // 77: volley.v1.StacksQuery
-	(RefusalReason)(0),         // 78: volley.v1.RefusalReason
+	(*JobLoad)(nil),            // 54: volley.v1.JobLoad
+	(*Resources)(nil),          // 55: volley.v1.Resources
+	(*Label)(nil),              // 56: volley.v1.Label
+	(*InterruptedAttempt)(nil), // 57: volley.v1.InterruptedAttempt
+	(*ImageSupport)(nil),       // 58: volley.v1.ImageSupport
+	(*NodeLogin)(nil),          // 59: volley.v1.NodeLogin
+	(*BillReport)(nil),         // 60: volley.v1.BillReport
+	(*Finding)(nil),            // 61: volley.v1.Finding
+	(*PostponedTasks)(nil),     // 62: volley.v1.PostponedTasks
+	(*Reads)(nil),              // 63: volley.v1.Reads
+	(*StageTimes)(nil),         // 64: volley.v1.StageTimes
+	(*PermitResponse)(nil),     // 65: volley.v1.PermitResponse
+	(*ImageSource)(nil),        // 66: volley.v1.ImageSource
+	(*ImagePull)(nil),          // 67: volley.v1.ImagePull
+	(*WantedAccounts)(nil),     // 68: volley.v1.WantedAccounts
+	(*Pauses)(nil),             // 69: volley.v1.Pauses
+	(*TaskSize)(nil),           // 70: volley.v1.TaskSize
+	(*Limit)(nil),              // 71: volley.v1.Limit
+	(*EnvVar)(nil),             // 72: volley.v1.EnvVar
+	(*JobSpec)(nil),            // 73: volley.v1.JobSpec
+	(*AddedRecord)(nil),        // 74: volley.v1.AddedRecord
+	(LogStream)(0),             // 75: volley.v1.LogStream
+	(*LogQuery)(nil),           // 76: volley.v1.LogQuery
+	(*RereadRequest)(nil),      // 77: volley.v1.RereadRequest
+	(*LeftFilesQuery)(nil),     // 78: volley.v1.LeftFilesQuery
+	(*StacksQuery)(nil),        // 79: volley.v1.StacksQuery
+	(RefusalReason)(0),         // 80: volley.v1.RefusalReason
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
 	17, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
@@ -5320,79 +5344,81 @@ var file_volley_v1_worker_proto_depIdxs = []int32{
 	53, // 17: volley.v1.ConnectRequest.silences:type_name -> volley.v1.TaskSilences
 	8,  // 18: volley.v1.ConnectRequest.cpu_loans:type_name -> volley.v1.CpuLoan
 	10, // 19: volley.v1.ConnectRequest.foreign_uses:type_name -> volley.v1.ForeignUse
-	4,  // 20: volley.v1.DiskRoom.fillers:type_name -> volley.v1.DiskFiller
-	0,  // 21: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
-	0,  // 22: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
-	13, // 23: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
-	15, // 24: volley.v1.TaskSamples.interim_result:type_name -> volley.v1.InterimResult
-	30, // 25: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
-	54, // 26: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
-	55, // 27: volley.v1.Hello.labels:type_name -> volley.v1.Label
-	18, // 28: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
-	56, // 29: volley.v1.Hello.interrupted:type_name -> volley.v1.InterruptedAttempt
-	9,  // 30: volley.v1.Hello.devices:type_name -> volley.v1.Device
-	10, // 31: volley.v1.Hello.foreign_uses:type_name -> volley.v1.ForeignUse
-	6,  // 32: volley.v1.Hello.machine:type_name -> volley.v1.Machine
-	57, // 33: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
-	58, // 34: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
-	21, // 35: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
-	59, // 36: volley.v1.Report.bills:type_name -> volley.v1.BillReport
-	60, // 37: volley.v1.ReasonFindings.findings:type_name -> volley.v1.Finding
-	56, // 38: volley.v1.LeaseReport.interrupted:type_name -> volley.v1.InterruptedAttempt
-	22, // 39: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
-	50, // 40: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
-	61, // 41: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
-	62, // 42: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
-	63, // 43: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
-	20, // 44: volley.v1.LeaseReport.reason_findings:type_name -> volley.v1.ReasonFindings
-	39, // 45: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
-	40, // 46: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
-	41, // 47: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
-	43, // 48: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
-	44, // 49: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
-	38, // 50: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
-	30, // 51: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
-	28, // 52: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
-	64, // 53: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
-	27, // 54: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
-	5,  // 55: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
-	65, // 56: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
-	66, // 57: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
-	67, // 58: volley.v1.ConnectResponse.wanted_accounts:type_name -> volley.v1.WantedAccounts
-	68, // 59: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
-	26, // 60: volley.v1.ConnectResponse.limits:type_name -> volley.v1.LimitList
-	25, // 61: volley.v1.ConnectResponse.job_timeouts:type_name -> volley.v1.JobTimeout
-	24, // 62: volley.v1.ConnectResponse.renewed_credentials:type_name -> volley.v1.RenewedCredentials
-	69, // 63: volley.v1.LimitList.limits:type_name -> volley.v1.Limit
-	29, // 64: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
-	31, // 65: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
-	35, // 66: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
-	70, // 67: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
-	37, // 68: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
-	71, // 69: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
-	70, // 70: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
-	42, // 71: volley.v1.Grant.gang:type_name -> volley.v1.Gang
-	22, // 72: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
-	72, // 73: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
-	73, // 74: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
-	73, // 75: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	74, // 76: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
-	75, // 77: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
-	76, // 78: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
-	77, // 79: volley.v1.LogRequest.stacks:type_name -> volley.v1.StacksQuery
-	73, // 80: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	78, // 81: volley.v1.LogChunk.error_reason:type_name -> volley.v1.RefusalReason
-	2,  // 82: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	34, // 83: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	32, // 84: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	23, // 85: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	36, // 86: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	33, // 87: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	85, // [85:88] is the sub-list for method output_type
-	82, // [82:85] is the sub-list for method input_type
-	82, // [82:82] is the sub-list for extension type_name
-	82, // [82:82] is the sub-list for extension extendee
-	0,  // [0:82] is the sub-list for field type_name
+	54, // 20: volley.v1.ConnectRequest.job_loads:type_name -> volley.v1.JobLoad
+	4,  // 21: volley.v1.DiskRoom.fillers:type_name -> volley.v1.DiskFiller
+	0,  // 22: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
+	0,  // 23: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
+	13, // 24: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
+	15, // 25: volley.v1.TaskSamples.interim_result:type_name -> volley.v1.InterimResult
+	30, // 26: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
+	55, // 27: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
+	56, // 28: volley.v1.Hello.labels:type_name -> volley.v1.Label
+	18, // 29: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
+	57, // 30: volley.v1.Hello.interrupted:type_name -> volley.v1.InterruptedAttempt
+	9,  // 31: volley.v1.Hello.devices:type_name -> volley.v1.Device
+	10, // 32: volley.v1.Hello.foreign_uses:type_name -> volley.v1.ForeignUse
+	6,  // 33: volley.v1.Hello.machine:type_name -> volley.v1.Machine
+	58, // 34: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
+	59, // 35: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
+	21, // 36: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
+	60, // 37: volley.v1.Report.bills:type_name -> volley.v1.BillReport
+	61, // 38: volley.v1.ReasonFindings.findings:type_name -> volley.v1.Finding
+	57, // 39: volley.v1.LeaseReport.interrupted:type_name -> volley.v1.InterruptedAttempt
+	22, // 40: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
+	50, // 41: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
+	62, // 42: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
+	63, // 43: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
+	64, // 44: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
+	20, // 45: volley.v1.LeaseReport.reason_findings:type_name -> volley.v1.ReasonFindings
+	39, // 46: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
+	40, // 47: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
+	41, // 48: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
+	43, // 49: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
+	44, // 50: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
+	38, // 51: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
+	30, // 52: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
+	28, // 53: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
+	65, // 54: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
+	27, // 55: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
+	5,  // 56: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
+	66, // 57: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
+	67, // 58: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
+	68, // 59: volley.v1.ConnectResponse.wanted_accounts:type_name -> volley.v1.WantedAccounts
+	69, // 60: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
+	26, // 61: volley.v1.ConnectResponse.limits:type_name -> volley.v1.LimitList
+	25, // 62: volley.v1.ConnectResponse.job_timeouts:type_name -> volley.v1.JobTimeout
+	24, // 63: volley.v1.ConnectResponse.renewed_credentials:type_name -> volley.v1.RenewedCredentials
+	70, // 64: volley.v1.ConnectResponse.task_sizes:type_name -> volley.v1.TaskSize
+	71, // 65: volley.v1.LimitList.limits:type_name -> volley.v1.Limit
+	29, // 66: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
+	31, // 67: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
+	35, // 68: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
+	72, // 69: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
+	37, // 70: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
+	73, // 71: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
+	72, // 72: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
+	42, // 73: volley.v1.Grant.gang:type_name -> volley.v1.Gang
+	22, // 74: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
+	74, // 75: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
+	75, // 76: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
+	75, // 77: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
+	76, // 78: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
+	77, // 79: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
+	78, // 80: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	79, // 81: volley.v1.LogRequest.stacks:type_name -> volley.v1.StacksQuery
+	75, // 82: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	80, // 83: volley.v1.LogChunk.error_reason:type_name -> volley.v1.RefusalReason
+	2,  // 84: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	34, // 85: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	32, // 86: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	23, // 87: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	36, // 88: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	33, // 89: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	87, // [87:90] is the sub-list for method output_type
+	84, // [84:87] is the sub-list for method input_type
+	84, // [84:84] is the sub-list for extension type_name
+	84, // [84:84] is the sub-list for extension extendee
+	0,  // [0:84] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -5408,6 +5434,7 @@ func file_volley_v1_worker_proto_init() {
 	file_volley_v1_image_proto_init()
 	file_volley_v1_job_proto_init()
 	file_volley_v1_limit_proto_init()
+	file_volley_v1_load_proto_init()
 	file_volley_v1_login_proto_init()
 	file_volley_v1_metric_proto_init()
 	file_volley_v1_reads_proto_init()

@@ -210,6 +210,7 @@ type Entry struct {
 	//	*Entry_DrawPoints
 	//	*Entry_Receipt
 	//	*Entry_JobUpdate
+	//	*Entry_JobPace
 	Op            isEntry_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -889,6 +890,15 @@ func (x *Entry) GetJobUpdate() *JobUpdate {
 	return nil
 }
 
+func (x *Entry) GetJobPace() *JobPace {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_JobPace); ok {
+			return x.JobPace
+		}
+	}
+	return nil
+}
+
 type isEntry_Op interface {
 	isEntry_Op()
 }
@@ -1182,6 +1192,10 @@ type Entry_JobUpdate struct {
 	JobUpdate *JobUpdate `protobuf:"bytes,1170,opt,name=job_update,json=jobUpdate,proto3,oneof"`
 }
 
+type Entry_JobPace struct {
+	JobPace *JobPace `protobuf:"bytes,1230,opt,name=job_pace,json=jobPace,proto3,oneof"`
+}
+
 func (*Entry_Submit) isEntry_Op() {}
 
 func (*Entry_Cancel) isEntry_Op() {}
@@ -1321,6 +1335,8 @@ func (*Entry_DrawPoints) isEntry_Op() {}
 func (*Entry_Receipt) isEntry_Op() {}
 
 func (*Entry_JobUpdate) isEntry_Op() {}
+
+func (*Entry_JobPace) isEntry_Op() {}
 
 // Receipt says that a call of a client has been carried out. It is in one batch
 // with the entry that the call has made, so both are durable or neither is.
@@ -4393,6 +4409,86 @@ func (x *JobPin) GetPinned() bool {
 	return false
 }
 
+// JobPace replaces what the leader has concluded from the volley.v1.JobLoad of a job.
+type JobPace struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Job   uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	// As in volley.v1.TaskSize. These and `concurrency` need Resources.auto_cpu.
+	CpuMilli    int64 `protobuf:"varint,2,opt,name=cpu_milli,json=cpuMilli,proto3" json:"cpu_milli,omitempty"`
+	MemoryBytes int64 `protobuf:"varint,3,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	// How many tasks run at once, unless the job has its own number. 0: no limit.
+	Concurrency uint64 `protobuf:"varint,4,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
+	// Set if much of the job's limit has been idle in this run.
+	IdleQuota     *v1.Finding `protobuf:"bytes,5,opt,name=idle_quota,json=idleQuota,proto3" json:"idle_quota,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobPace) Reset() {
+	*x = JobPace{}
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobPace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobPace) ProtoMessage() {}
+
+func (x *JobPace) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobPace.ProtoReflect.Descriptor instead.
+func (*JobPace) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *JobPace) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *JobPace) GetCpuMilli() int64 {
+	if x != nil {
+		return x.CpuMilli
+	}
+	return 0
+}
+
+func (x *JobPace) GetMemoryBytes() int64 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
+}
+
+func (x *JobPace) GetConcurrency() uint64 {
+	if x != nil {
+		return x.Concurrency
+	}
+	return 0
+}
+
+func (x *JobPace) GetIdleQuota() *v1.Finding {
+	if x != nil {
+		return x.IdleQuota
+	}
+	return nil
+}
+
 // JobUpdate changes the fields that are set, as volley.v1.UpdateJobRequest does.
 type JobUpdate struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -4414,7 +4510,7 @@ type JobUpdate struct {
 
 func (x *JobUpdate) Reset() {
 	*x = JobUpdate{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4426,7 +4522,7 @@ func (x *JobUpdate) String() string {
 func (*JobUpdate) ProtoMessage() {}
 
 func (x *JobUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4439,7 +4535,7 @@ func (x *JobUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobUpdate.ProtoReflect.Descriptor instead.
 func (*JobUpdate) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *JobUpdate) GetJob() uint64 {
@@ -4513,7 +4609,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4525,7 +4621,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4538,7 +4634,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Purge) GetJobs() []uint64 {
@@ -4580,7 +4676,7 @@ type AgedJob struct {
 
 func (x *AgedJob) Reset() {
 	*x = AgedJob{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4592,7 +4688,7 @@ func (x *AgedJob) String() string {
 func (*AgedJob) ProtoMessage() {}
 
 func (x *AgedJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4605,7 +4701,7 @@ func (x *AgedJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgedJob.ProtoReflect.Descriptor instead.
 func (*AgedJob) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *AgedJob) GetId() uint64 {
@@ -4696,7 +4792,7 @@ type SnapshotFrame struct {
 
 func (x *SnapshotFrame) Reset() {
 	*x = SnapshotFrame{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4708,7 +4804,7 @@ func (x *SnapshotFrame) String() string {
 func (*SnapshotFrame) ProtoMessage() {}
 
 func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4721,7 +4817,7 @@ func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotFrame.ProtoReflect.Descriptor instead.
 func (*SnapshotFrame) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SnapshotFrame) GetFrame() isSnapshotFrame_Frame {
@@ -5244,7 +5340,7 @@ type SnapshotAccount struct {
 
 func (x *SnapshotAccount) Reset() {
 	*x = SnapshotAccount{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5256,7 +5352,7 @@ func (x *SnapshotAccount) String() string {
 func (*SnapshotAccount) ProtoMessage() {}
 
 func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5269,7 +5365,7 @@ func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotAccount.ProtoReflect.Descriptor instead.
 func (*SnapshotAccount) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SnapshotAccount) GetUser() string {
@@ -5324,7 +5420,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5336,7 +5432,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5349,7 +5445,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -5432,7 +5528,7 @@ type SnapshotWorker struct {
 
 func (x *SnapshotWorker) Reset() {
 	*x = SnapshotWorker{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5444,7 +5540,7 @@ func (x *SnapshotWorker) String() string {
 func (*SnapshotWorker) ProtoMessage() {}
 
 func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5457,7 +5553,7 @@ func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotWorker.ProtoReflect.Descriptor instead.
 func (*SnapshotWorker) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SnapshotWorker) GetHello() *v1.Hello {
@@ -5579,7 +5675,7 @@ type SnapshotSpotPool struct {
 
 func (x *SnapshotSpotPool) Reset() {
 	*x = SnapshotSpotPool{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5591,7 +5687,7 @@ func (x *SnapshotSpotPool) String() string {
 func (*SnapshotSpotPool) ProtoMessage() {}
 
 func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5604,7 +5700,7 @@ func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSpotPool.ProtoReflect.Descriptor instead.
 func (*SnapshotSpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SnapshotSpotPool) GetPool() string {
@@ -5688,7 +5784,7 @@ type SnapshotDevice struct {
 
 func (x *SnapshotDevice) Reset() {
 	*x = SnapshotDevice{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5700,7 +5796,7 @@ func (x *SnapshotDevice) String() string {
 func (*SnapshotDevice) ProtoMessage() {}
 
 func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5713,7 +5809,7 @@ func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDevice.ProtoReflect.Descriptor instead.
 func (*SnapshotDevice) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SnapshotDevice) GetDevice() *v1.Device {
@@ -5774,7 +5870,7 @@ type SnapshotQueue struct {
 
 func (x *SnapshotQueue) Reset() {
 	*x = SnapshotQueue{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5786,7 +5882,7 @@ func (x *SnapshotQueue) String() string {
 func (*SnapshotQueue) ProtoMessage() {}
 
 func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5799,7 +5895,7 @@ func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotQueue.ProtoReflect.Descriptor instead.
 func (*SnapshotQueue) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SnapshotQueue) GetQueue() *v1.Queue {
@@ -5820,7 +5916,7 @@ type SnapshotLimit struct {
 
 func (x *SnapshotLimit) Reset() {
 	*x = SnapshotLimit{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5832,7 +5928,7 @@ func (x *SnapshotLimit) String() string {
 func (*SnapshotLimit) ProtoMessage() {}
 
 func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5845,7 +5941,7 @@ func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLimit.ProtoReflect.Descriptor instead.
 func (*SnapshotLimit) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SnapshotLimit) GetLimit() *v1.Limit {
@@ -5883,7 +5979,7 @@ type SnapshotDrain struct {
 
 func (x *SnapshotDrain) Reset() {
 	*x = SnapshotDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5895,7 +5991,7 @@ func (x *SnapshotDrain) String() string {
 func (*SnapshotDrain) ProtoMessage() {}
 
 func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5908,7 +6004,7 @@ func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDrain.ProtoReflect.Descriptor instead.
 func (*SnapshotDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SnapshotDrain) GetSince() int64 {
@@ -6025,6 +6121,8 @@ type SnapshotJob struct {
 	SavingMs   uint64 `protobuf:"varint,44,opt,name=saving_ms,json=savingMs,proto3" json:"saving_ms,omitempty"`
 	// What updates have changed in it. Unset: nothing.
 	Updates *JobUpdate `protobuf:"bytes,1170,opt,name=updates,proto3" json:"updates,omitempty"`
+	// The last JobPace of this run.
+	Pace *JobPace `protobuf:"bytes,1230,opt,name=pace,proto3" json:"pace,omitempty"`
 	// Continues `satisfied` for the dependencies after the first 64.
 	MoreSatisfied []uint64 `protobuf:"varint,1171,rep,packed,name=more_satisfied,json=moreSatisfied,proto3" json:"more_satisfied,omitempty"`
 	// The origins of reused results, four numbers per run: the first index in
@@ -6066,7 +6164,7 @@ type SnapshotJob struct {
 
 func (x *SnapshotJob) Reset() {
 	*x = SnapshotJob{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6078,7 +6176,7 @@ func (x *SnapshotJob) String() string {
 func (*SnapshotJob) ProtoMessage() {}
 
 func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6091,7 +6189,7 @@ func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotJob.ProtoReflect.Descriptor instead.
 func (*SnapshotJob) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SnapshotJob) GetCompanions() []uint64 {
@@ -6465,6 +6563,13 @@ func (x *SnapshotJob) GetUpdates() *JobUpdate {
 	return nil
 }
 
+func (x *SnapshotJob) GetPace() *JobPace {
+	if x != nil {
+		return x.Pace
+	}
+	return nil
+}
+
 func (x *SnapshotJob) GetMoreSatisfied() []uint64 {
 	if x != nil {
 		return x.MoreSatisfied
@@ -6629,7 +6734,7 @@ type SnapshotCancelReasons struct {
 
 func (x *SnapshotCancelReasons) Reset() {
 	*x = SnapshotCancelReasons{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6641,7 +6746,7 @@ func (x *SnapshotCancelReasons) String() string {
 func (*SnapshotCancelReasons) ProtoMessage() {}
 
 func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6654,7 +6759,7 @@ func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotCancelReasons.ProtoReflect.Descriptor instead.
 func (*SnapshotCancelReasons) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SnapshotCancelReasons) GetTasks() []uint64 {
@@ -6711,7 +6816,7 @@ type SnapshotRecords struct {
 
 func (x *SnapshotRecords) Reset() {
 	*x = SnapshotRecords{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6723,7 +6828,7 @@ func (x *SnapshotRecords) String() string {
 func (*SnapshotRecords) ProtoMessage() {}
 
 func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6736,7 +6841,7 @@ func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotRecords) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SnapshotRecords) GetReusedCount() uint64 {
@@ -6835,7 +6940,7 @@ type SnapshotGang struct {
 
 func (x *SnapshotGang) Reset() {
 	*x = SnapshotGang{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6847,7 +6952,7 @@ func (x *SnapshotGang) String() string {
 func (*SnapshotGang) ProtoMessage() {}
 
 func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6860,7 +6965,7 @@ func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotGang.ProtoReflect.Descriptor instead.
 func (*SnapshotGang) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{59}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SnapshotGang) GetAttempt() uint32 {
@@ -6988,7 +7093,7 @@ type SnapshotPacking struct {
 
 func (x *SnapshotPacking) Reset() {
 	*x = SnapshotPacking{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7000,7 +7105,7 @@ func (x *SnapshotPacking) String() string {
 func (*SnapshotPacking) ProtoMessage() {}
 
 func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7013,7 +7118,7 @@ func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotPacking.ProtoReflect.Descriptor instead.
 func (*SnapshotPacking) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{60}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SnapshotPacking) GetMeasured() uint32 {
@@ -7105,7 +7210,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7117,7 +7222,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7130,7 +7235,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{61}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SnapshotChunk) GetBase() uint64 {
@@ -7234,7 +7339,7 @@ type SnapshotHistory struct {
 
 func (x *SnapshotHistory) Reset() {
 	*x = SnapshotHistory{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7246,7 +7351,7 @@ func (x *SnapshotHistory) String() string {
 func (*SnapshotHistory) ProtoMessage() {}
 
 func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7259,7 +7364,7 @@ func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHistory.ProtoReflect.Descriptor instead.
 func (*SnapshotHistory) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{62}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SnapshotHistory) GetPosition() uint32 {
@@ -7312,7 +7417,7 @@ type SnapshotLease struct {
 
 func (x *SnapshotLease) Reset() {
 	*x = SnapshotLease{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7324,7 +7429,7 @@ func (x *SnapshotLease) String() string {
 func (*SnapshotLease) ProtoMessage() {}
 
 func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7337,7 +7442,7 @@ func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLease.ProtoReflect.Descriptor instead.
 func (*SnapshotLease) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{63}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SnapshotLease) GetId() uint64 {
@@ -7492,7 +7597,7 @@ type SnapshotHalt struct {
 
 func (x *SnapshotHalt) Reset() {
 	*x = SnapshotHalt{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[64]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7504,7 +7609,7 @@ func (x *SnapshotHalt) String() string {
 func (*SnapshotHalt) ProtoMessage() {}
 
 func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[64]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7517,7 +7622,7 @@ func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHalt.ProtoReflect.Descriptor instead.
 func (*SnapshotHalt) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{64}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SnapshotHalt) GetCause() uint32 {
@@ -7565,7 +7670,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[65]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7577,7 +7682,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[65]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7590,7 +7695,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{65}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SnapshotEnd) GetFrames() uint64 {
@@ -7610,7 +7715,7 @@ type ImageDelete struct {
 
 func (x *ImageDelete) Reset() {
 	*x = ImageDelete{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[66]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7622,7 +7727,7 @@ func (x *ImageDelete) String() string {
 func (*ImageDelete) ProtoMessage() {}
 
 func (x *ImageDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[66]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7635,7 +7740,7 @@ func (x *ImageDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageDelete.ProtoReflect.Descriptor instead.
 func (*ImageDelete) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{66}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ImageDelete) GetName() string {
@@ -7663,7 +7768,7 @@ type SnapshotBill struct {
 
 func (x *SnapshotBill) Reset() {
 	*x = SnapshotBill{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[67]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7675,7 +7780,7 @@ func (x *SnapshotBill) String() string {
 func (*SnapshotBill) ProtoMessage() {}
 
 func (x *SnapshotBill) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[67]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7688,7 +7793,7 @@ func (x *SnapshotBill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotBill.ProtoReflect.Descriptor instead.
 func (*SnapshotBill) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{67}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *SnapshotBill) GetLimits() []*v1.LimitBill {
@@ -7737,7 +7842,7 @@ type AddJobHosts struct {
 
 func (x *AddJobHosts) Reset() {
 	*x = AddJobHosts{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[68]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7749,7 +7854,7 @@ func (x *AddJobHosts) String() string {
 func (*AddJobHosts) ProtoMessage() {}
 
 func (x *AddJobHosts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[68]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7762,7 +7867,7 @@ func (x *AddJobHosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddJobHosts.ProtoReflect.Descriptor instead.
 func (*AddJobHosts) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{68}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *AddJobHosts) GetJob() uint64 {
@@ -7786,7 +7891,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x1cvolley/journal/v1/flow.proto\x1a\x1cvolley/journal/v1/grow.proto\x1a\x1evolley/journal/v1/launch.proto\x1a\x1evolley/journal/v1/metric.proto\x1a\x1evolley/journal/v1/notify.proto\x1a\"volley/journal/v1/preemption.proto\x1a volley/journal/v1/schedule.proto\x1a\x1cvolley/journal/v1/unit.proto\x1a\x1dvolley/journal/v1/usage.proto\x1a\x13volley/v1/aws.proto\x1a\x14volley/v1/bill.proto\x1a\x1avolley/v1/definition.proto\x1a\x17volley/v1/finding.proto\x1a\x16volley/v1/format.proto\x1a\x14volley/v1/grow.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x16volley/v1/launch.proto\x1a\x15volley/v1/limit.proto\x1a\x19volley/v1/node_fact.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/reads.proto\x1a\x18volley/v1/schedule.proto\x1a\x15volley/v1/share.proto\x1a\x1bvolley/v1/stage_times.proto\x1a\x13volley/v1/tag.proto\x1a\x1cvolley/v1/unix_account.proto\x1a\x14volley/v1/wait.proto\x1a\x14volley/v1/unit.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xde$\n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\x9e%\n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -7883,7 +7988,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\areceipt\x18\xd8\x04 \x01(\v2\x1a.volley.journal.v1.ReceiptB\x04\x80\xd3\x18\n" +
 	"H\x00R\areceipt\x12D\n" +
 	"\n" +
-	"job_update\x18\x92\t \x01(\v2\x1c.volley.journal.v1.JobUpdateB\x04\x80\xd3\x18\vH\x00R\tjobUpdateB\x04\n" +
+	"job_update\x18\x92\t \x01(\v2\x1c.volley.journal.v1.JobUpdateB\x04\x80\xd3\x18\vH\x00R\tjobUpdate\x12>\n" +
+	"\bjob_pace\x18\xce\t \x01(\v2\x1a.volley.journal.v1.JobPaceB\x04\x80\xd3\x18\vH\x00R\ajobPaceB\x04\n" +
 	"\x02op\"h\n" +
 	"\aReceipt\x12\x16\n" +
 	"\x03key\x18\x01 \x01(\tB\x04\x80\xd3\x18\n" +
@@ -8139,7 +8245,14 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\tR\x03job\">\n" +
 	"\x06JobPin\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\tR\x03job\x12\x1c\n" +
-	"\x06pinned\x18\x02 \x01(\bB\x04\x80\xd3\x18\tR\x06pinned\"\x8f\x03\n" +
+	"\x06pinned\x18\x02 \x01(\bB\x04\x80\xd3\x18\tR\x06pinned\"\xce\x01\n" +
+	"\aJobPace\x12\x16\n" +
+	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\vR\x03job\x12!\n" +
+	"\tcpu_milli\x18\x02 \x01(\x03B\x04\x80\xd3\x18\vR\bcpuMilli\x12'\n" +
+	"\fmemory_bytes\x18\x03 \x01(\x03B\x04\x80\xd3\x18\vR\vmemoryBytes\x12&\n" +
+	"\vconcurrency\x18\x04 \x01(\x04B\x04\x80\xd3\x18\vR\vconcurrency\x127\n" +
+	"\n" +
+	"idle_quota\x18\x05 \x01(\v2\x12.volley.v1.FindingB\x04\x80\xd3\x18\vR\tidleQuota\"\x8f\x03\n" +
 	"\tJobUpdate\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\vR\x03job\x12\x1d\n" +
 	"\x04held\x18\x02 \x01(\bB\x04\x80\xd3\x18\vH\x00R\x04held\x88\x01\x01\x12(\n" +
@@ -8285,7 +8398,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1a\n" +
 	"\bstopping\x18\x04 \x01(\bR\bstopping\x12\x1b\n" +
 	"\tpassed_ms\x18\x05 \x01(\x03R\bpassedMsB\x0e\n" +
-	"\f_deadline_ms\"\x94\x16\n" +
+	"\f_deadline_ms\"\xcb\x16\n" +
 	"\vSnapshotJob\x12$\n" +
 	"\n" +
 	"companions\x18x \x03(\x04B\x04\x80\xd3\x18\bR\n" +
@@ -8357,7 +8470,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\vtimed_saves\x18+ \x01(\x04R\n" +
 	"timedSaves\x12\x1b\n" +
 	"\tsaving_ms\x18, \x01(\x04R\bsavingMs\x12=\n" +
-	"\aupdates\x18\x92\t \x01(\v2\x1c.volley.journal.v1.JobUpdateB\x04\x80\xd3\x18\vR\aupdates\x12,\n" +
+	"\aupdates\x18\x92\t \x01(\v2\x1c.volley.journal.v1.JobUpdateB\x04\x80\xd3\x18\vR\aupdates\x125\n" +
+	"\x04pace\x18\xce\t \x01(\v2\x1a.volley.journal.v1.JobPaceB\x04\x80\xd3\x18\vR\x04pace\x12,\n" +
 	"\x0emore_satisfied\x18\x93\t \x03(\x04B\x04\x80\xd3\x18\vR\rmoreSatisfied\x12\x1a\n" +
 	"\x05taken\x18- \x03(\x04B\x04\x80\xd3\x18\aR\x05taken\x12)\n" +
 	"\rshown_reasons\x18. \x01(\bB\x04\x80\xd3\x18\aR\fshownReasons\x12+\n" +
@@ -8519,7 +8633,7 @@ func file_volley_journal_v1_journal_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_journal_v1_journal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
+var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
 var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(AgeingBound)(0),              // 0: volley.journal.v1.AgeingBound
 	(*Batch)(nil),                 // 1: volley.journal.v1.Batch
@@ -8566,116 +8680,117 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*TakeBack)(nil),              // 42: volley.journal.v1.TakeBack
 	(*ReleaseParts)(nil),          // 43: volley.journal.v1.ReleaseParts
 	(*JobPin)(nil),                // 44: volley.journal.v1.JobPin
-	(*JobUpdate)(nil),             // 45: volley.journal.v1.JobUpdate
-	(*Purge)(nil),                 // 46: volley.journal.v1.Purge
-	(*AgedJob)(nil),               // 47: volley.journal.v1.AgedJob
-	(*SnapshotFrame)(nil),         // 48: volley.journal.v1.SnapshotFrame
-	(*SnapshotAccount)(nil),       // 49: volley.journal.v1.SnapshotAccount
-	(*SnapshotHeader)(nil),        // 50: volley.journal.v1.SnapshotHeader
-	(*SnapshotWorker)(nil),        // 51: volley.journal.v1.SnapshotWorker
-	(*SnapshotSpotPool)(nil),      // 52: volley.journal.v1.SnapshotSpotPool
-	(*SnapshotDevice)(nil),        // 53: volley.journal.v1.SnapshotDevice
-	(*SnapshotQueue)(nil),         // 54: volley.journal.v1.SnapshotQueue
-	(*SnapshotLimit)(nil),         // 55: volley.journal.v1.SnapshotLimit
-	(*SnapshotDrain)(nil),         // 56: volley.journal.v1.SnapshotDrain
-	(*SnapshotJob)(nil),           // 57: volley.journal.v1.SnapshotJob
-	(*SnapshotCancelReasons)(nil), // 58: volley.journal.v1.SnapshotCancelReasons
-	(*SnapshotRecords)(nil),       // 59: volley.journal.v1.SnapshotRecords
-	(*SnapshotGang)(nil),          // 60: volley.journal.v1.SnapshotGang
-	(*SnapshotPacking)(nil),       // 61: volley.journal.v1.SnapshotPacking
-	(*SnapshotChunk)(nil),         // 62: volley.journal.v1.SnapshotChunk
-	(*SnapshotHistory)(nil),       // 63: volley.journal.v1.SnapshotHistory
-	(*SnapshotLease)(nil),         // 64: volley.journal.v1.SnapshotLease
-	(*SnapshotHalt)(nil),          // 65: volley.journal.v1.SnapshotHalt
-	(*SnapshotEnd)(nil),           // 66: volley.journal.v1.SnapshotEnd
-	(*ImageDelete)(nil),           // 67: volley.journal.v1.ImageDelete
-	(*SnapshotBill)(nil),          // 68: volley.journal.v1.SnapshotBill
-	(*AddJobHosts)(nil),           // 69: volley.journal.v1.AddJobHosts
-	(*FlowChange)(nil),            // 70: volley.journal.v1.FlowChange
-	(*UsageMark)(nil),             // 71: volley.journal.v1.UsageMark
-	(*StopEarly)(nil),             // 72: volley.journal.v1.StopEarly
-	(*OutboxChange)(nil),          // 73: volley.journal.v1.OutboxChange
-	(*Access)(nil),                // 74: volley.journal.v1.Access
-	(*AccountBinding)(nil),        // 75: volley.journal.v1.AccountBinding
-	(*WorkerAccounts)(nil),        // 76: volley.journal.v1.WorkerAccounts
-	(*v1.Image)(nil),              // 77: volley.v1.Image
-	(*v1.Share)(nil),              // 78: volley.v1.Share
-	(*v1.SharePolicy)(nil),        // 79: volley.v1.SharePolicy
-	(*v1.Quota)(nil),              // 80: volley.v1.Quota
-	(*v1.Subject)(nil),            // 81: volley.v1.Subject
-	(*KeepRoom)(nil),              // 82: volley.journal.v1.KeepRoom
-	(*v1.Definition)(nil),         // 83: volley.v1.Definition
-	(*v1.Pool)(nil),               // 84: volley.v1.Pool
-	(*v1.Launch)(nil),             // 85: volley.v1.Launch
-	(*LaunchChange)(nil),          // 86: volley.journal.v1.LaunchChange
-	(*PoolPause)(nil),             // 87: volley.journal.v1.PoolPause
-	(*v1.ScheduleStatus)(nil),     // 88: volley.v1.ScheduleStatus
-	(*ScheduleChange)(nil),        // 89: volley.journal.v1.ScheduleChange
-	(*v1.ChangeTagsRequest)(nil),  // 90: volley.v1.ChangeTagsRequest
-	(*v1.AwsSettings)(nil),        // 91: volley.v1.AwsSettings
-	(*v1.AwsKey)(nil),             // 92: volley.v1.AwsKey
-	(*v1.AwsRecord)(nil),          // 93: volley.v1.AwsRecord
-	(*AddRecords)(nil),            // 94: volley.journal.v1.AddRecords
-	(*AddUnits)(nil),              // 95: volley.journal.v1.AddUnits
-	(*ReadUnit)(nil),              // 96: volley.journal.v1.ReadUnit
-	(*DrawPoints)(nil),            // 97: volley.journal.v1.DrawPoints
-	(*v1.JobSpec)(nil),            // 98: volley.v1.JobSpec
-	(*FlowRun)(nil),               // 99: volley.journal.v1.FlowRun
-	(*v1.RecordReport)(nil),       // 100: volley.v1.RecordReport
-	(*v1.AddedRecord)(nil),        // 101: volley.v1.AddedRecord
-	(v1.DependencyType)(0),        // 102: volley.v1.DependencyType
-	(*RereadResult)(nil),          // 103: volley.journal.v1.RereadResult
-	(*v1.FlowStep)(nil),           // 104: volley.v1.FlowStep
-	(*v1.Hello)(nil),              // 105: volley.v1.Hello
-	(*v1.ForeignUse)(nil),         // 106: volley.v1.ForeignUse
-	(*v1.Report)(nil),             // 107: volley.v1.Report
-	(*v1.Machine)(nil),            // 108: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 109: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),              // 110: volley.v1.Queue
-	(*v1.Limit)(nil),              // 111: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 112: volley.v1.LimitUsage
-	(*v1.UpstreamRefusal)(nil),    // 113: volley.v1.UpstreamRefusal
-	(*v1.PauseScope)(nil),         // 114: volley.v1.PauseScope
-	(*v1.LeaseUse)(nil),           // 115: volley.v1.LeaseUse
-	(*v1.CpuLoan)(nil),            // 116: volley.v1.CpuLoan
-	(*v1.Pause)(nil),              // 117: volley.v1.Pause
-	(*SnapshotUsage)(nil),         // 118: volley.journal.v1.SnapshotUsage
-	(*Outbox)(nil),                // 119: volley.journal.v1.Outbox
-	(*SnapshotAccess)(nil),        // 120: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 121: volley.journal.v1.SnapshotPreemptions
-	(*PoolLaunches)(nil),          // 122: volley.journal.v1.PoolLaunches
-	(*SnapshotAddedRecords)(nil),  // 123: volley.journal.v1.SnapshotAddedRecords
-	(*v1.UnitList)(nil),           // 124: volley.v1.UnitList
-	(*v1.NodeAccounts)(nil),       // 125: volley.v1.NodeAccounts
-	(*v1.Device)(nil),             // 126: volley.v1.Device
-	(*v1.PostponedTasks)(nil),     // 127: volley.v1.PostponedTasks
-	(*v1.Reads)(nil),              // 128: volley.v1.Reads
-	(*v1.NodeFact)(nil),           // 129: volley.v1.NodeFact
-	(*v1.StageTimes)(nil),         // 130: volley.v1.StageTimes
-	(*v1.Finding)(nil),            // 131: volley.v1.Finding
-	(*SnapshotGrowth)(nil),        // 132: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 133: volley.journal.v1.SnapshotTaskMetrics
-	(*v1.LimitBill)(nil),          // 134: volley.v1.LimitBill
-	(*v1.Bill)(nil),               // 135: volley.v1.Bill
+	(*JobPace)(nil),               // 45: volley.journal.v1.JobPace
+	(*JobUpdate)(nil),             // 46: volley.journal.v1.JobUpdate
+	(*Purge)(nil),                 // 47: volley.journal.v1.Purge
+	(*AgedJob)(nil),               // 48: volley.journal.v1.AgedJob
+	(*SnapshotFrame)(nil),         // 49: volley.journal.v1.SnapshotFrame
+	(*SnapshotAccount)(nil),       // 50: volley.journal.v1.SnapshotAccount
+	(*SnapshotHeader)(nil),        // 51: volley.journal.v1.SnapshotHeader
+	(*SnapshotWorker)(nil),        // 52: volley.journal.v1.SnapshotWorker
+	(*SnapshotSpotPool)(nil),      // 53: volley.journal.v1.SnapshotSpotPool
+	(*SnapshotDevice)(nil),        // 54: volley.journal.v1.SnapshotDevice
+	(*SnapshotQueue)(nil),         // 55: volley.journal.v1.SnapshotQueue
+	(*SnapshotLimit)(nil),         // 56: volley.journal.v1.SnapshotLimit
+	(*SnapshotDrain)(nil),         // 57: volley.journal.v1.SnapshotDrain
+	(*SnapshotJob)(nil),           // 58: volley.journal.v1.SnapshotJob
+	(*SnapshotCancelReasons)(nil), // 59: volley.journal.v1.SnapshotCancelReasons
+	(*SnapshotRecords)(nil),       // 60: volley.journal.v1.SnapshotRecords
+	(*SnapshotGang)(nil),          // 61: volley.journal.v1.SnapshotGang
+	(*SnapshotPacking)(nil),       // 62: volley.journal.v1.SnapshotPacking
+	(*SnapshotChunk)(nil),         // 63: volley.journal.v1.SnapshotChunk
+	(*SnapshotHistory)(nil),       // 64: volley.journal.v1.SnapshotHistory
+	(*SnapshotLease)(nil),         // 65: volley.journal.v1.SnapshotLease
+	(*SnapshotHalt)(nil),          // 66: volley.journal.v1.SnapshotHalt
+	(*SnapshotEnd)(nil),           // 67: volley.journal.v1.SnapshotEnd
+	(*ImageDelete)(nil),           // 68: volley.journal.v1.ImageDelete
+	(*SnapshotBill)(nil),          // 69: volley.journal.v1.SnapshotBill
+	(*AddJobHosts)(nil),           // 70: volley.journal.v1.AddJobHosts
+	(*FlowChange)(nil),            // 71: volley.journal.v1.FlowChange
+	(*UsageMark)(nil),             // 72: volley.journal.v1.UsageMark
+	(*StopEarly)(nil),             // 73: volley.journal.v1.StopEarly
+	(*OutboxChange)(nil),          // 74: volley.journal.v1.OutboxChange
+	(*Access)(nil),                // 75: volley.journal.v1.Access
+	(*AccountBinding)(nil),        // 76: volley.journal.v1.AccountBinding
+	(*WorkerAccounts)(nil),        // 77: volley.journal.v1.WorkerAccounts
+	(*v1.Image)(nil),              // 78: volley.v1.Image
+	(*v1.Share)(nil),              // 79: volley.v1.Share
+	(*v1.SharePolicy)(nil),        // 80: volley.v1.SharePolicy
+	(*v1.Quota)(nil),              // 81: volley.v1.Quota
+	(*v1.Subject)(nil),            // 82: volley.v1.Subject
+	(*KeepRoom)(nil),              // 83: volley.journal.v1.KeepRoom
+	(*v1.Definition)(nil),         // 84: volley.v1.Definition
+	(*v1.Pool)(nil),               // 85: volley.v1.Pool
+	(*v1.Launch)(nil),             // 86: volley.v1.Launch
+	(*LaunchChange)(nil),          // 87: volley.journal.v1.LaunchChange
+	(*PoolPause)(nil),             // 88: volley.journal.v1.PoolPause
+	(*v1.ScheduleStatus)(nil),     // 89: volley.v1.ScheduleStatus
+	(*ScheduleChange)(nil),        // 90: volley.journal.v1.ScheduleChange
+	(*v1.ChangeTagsRequest)(nil),  // 91: volley.v1.ChangeTagsRequest
+	(*v1.AwsSettings)(nil),        // 92: volley.v1.AwsSettings
+	(*v1.AwsKey)(nil),             // 93: volley.v1.AwsKey
+	(*v1.AwsRecord)(nil),          // 94: volley.v1.AwsRecord
+	(*AddRecords)(nil),            // 95: volley.journal.v1.AddRecords
+	(*AddUnits)(nil),              // 96: volley.journal.v1.AddUnits
+	(*ReadUnit)(nil),              // 97: volley.journal.v1.ReadUnit
+	(*DrawPoints)(nil),            // 98: volley.journal.v1.DrawPoints
+	(*v1.JobSpec)(nil),            // 99: volley.v1.JobSpec
+	(*FlowRun)(nil),               // 100: volley.journal.v1.FlowRun
+	(*v1.RecordReport)(nil),       // 101: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 102: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 103: volley.v1.DependencyType
+	(*RereadResult)(nil),          // 104: volley.journal.v1.RereadResult
+	(*v1.FlowStep)(nil),           // 105: volley.v1.FlowStep
+	(*v1.Hello)(nil),              // 106: volley.v1.Hello
+	(*v1.ForeignUse)(nil),         // 107: volley.v1.ForeignUse
+	(*v1.Report)(nil),             // 108: volley.v1.Report
+	(*v1.Machine)(nil),            // 109: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 110: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),              // 111: volley.v1.Queue
+	(*v1.Limit)(nil),              // 112: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 113: volley.v1.LimitUsage
+	(*v1.UpstreamRefusal)(nil),    // 114: volley.v1.UpstreamRefusal
+	(*v1.PauseScope)(nil),         // 115: volley.v1.PauseScope
+	(*v1.LeaseUse)(nil),           // 116: volley.v1.LeaseUse
+	(*v1.CpuLoan)(nil),            // 117: volley.v1.CpuLoan
+	(*v1.Pause)(nil),              // 118: volley.v1.Pause
+	(*v1.Finding)(nil),            // 119: volley.v1.Finding
+	(*SnapshotUsage)(nil),         // 120: volley.journal.v1.SnapshotUsage
+	(*Outbox)(nil),                // 121: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 122: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 123: volley.journal.v1.SnapshotPreemptions
+	(*PoolLaunches)(nil),          // 124: volley.journal.v1.PoolLaunches
+	(*SnapshotAddedRecords)(nil),  // 125: volley.journal.v1.SnapshotAddedRecords
+	(*v1.UnitList)(nil),           // 126: volley.v1.UnitList
+	(*v1.NodeAccounts)(nil),       // 127: volley.v1.NodeAccounts
+	(*v1.Device)(nil),             // 128: volley.v1.Device
+	(*v1.PostponedTasks)(nil),     // 129: volley.v1.PostponedTasks
+	(*v1.Reads)(nil),              // 130: volley.v1.Reads
+	(*v1.NodeFact)(nil),           // 131: volley.v1.NodeFact
+	(*v1.StageTimes)(nil),         // 132: volley.v1.StageTimes
+	(*SnapshotGrowth)(nil),        // 133: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 134: volley.journal.v1.SnapshotTaskMetrics
+	(*v1.LimitBill)(nil),          // 135: volley.v1.LimitBill
+	(*v1.Bill)(nil),               // 136: volley.v1.Bill
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	2,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
 	8,   // 1: volley.journal.v1.Entry.submit:type_name -> volley.journal.v1.Submit
 	11,  // 2: volley.journal.v1.Entry.cancel:type_name -> volley.journal.v1.Cancel
 	12,  // 3: volley.journal.v1.Entry.rerun:type_name -> volley.journal.v1.Rerun
-	70,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
+	71,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
 	13,  // 5: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
 	14,  // 6: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
 	15,  // 7: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
 	16,  // 8: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
 	23,  // 9: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
 	42,  // 10: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
-	46,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
+	47,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
 	44,  // 12: volley.journal.v1.Entry.job_pin:type_name -> volley.journal.v1.JobPin
 	43,  // 13: volley.journal.v1.Entry.release_parts:type_name -> volley.journal.v1.ReleaseParts
 	17,  // 14: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
 	6,   // 15: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
-	71,  // 16: volley.journal.v1.Entry.usage_mark:type_name -> volley.journal.v1.UsageMark
+	72,  // 16: volley.journal.v1.Entry.usage_mark:type_name -> volley.journal.v1.UsageMark
 	7,   // 17: volley.journal.v1.Entry.skip_numbers:type_name -> volley.journal.v1.SkipNumbers
 	19,  // 18: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
 	20,  // 19: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
@@ -8686,8 +8801,8 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	26,  // 24: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
 	28,  // 25: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
 	29,  // 26: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
-	72,  // 27: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
-	73,  // 28: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
+	73,  // 27: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
+	74,  // 28: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
 	30,  // 29: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
 	31,  // 30: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
 	32,  // 31: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
@@ -8698,135 +8813,138 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	18,  // 36: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
 	5,   // 37: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
 	4,   // 38: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
-	74,  // 39: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
-	75,  // 40: volley.journal.v1.Entry.account_binding:type_name -> volley.journal.v1.AccountBinding
-	76,  // 41: volley.journal.v1.Entry.worker_accounts:type_name -> volley.journal.v1.WorkerAccounts
-	77,  // 42: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
-	67,  // 43: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
-	78,  // 44: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
-	79,  // 45: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
-	80,  // 46: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
-	81,  // 47: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
-	82,  // 48: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
-	83,  // 49: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
-	84,  // 50: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
-	85,  // 51: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
-	86,  // 52: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
-	87,  // 53: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
-	69,  // 54: volley.journal.v1.Entry.add_job_hosts:type_name -> volley.journal.v1.AddJobHosts
-	88,  // 55: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
-	89,  // 56: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
-	90,  // 57: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
-	91,  // 58: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
-	92,  // 59: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
-	93,  // 60: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
-	93,  // 61: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
-	94,  // 62: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
-	95,  // 63: volley.journal.v1.Entry.add_units:type_name -> volley.journal.v1.AddUnits
-	96,  // 64: volley.journal.v1.Entry.read_unit:type_name -> volley.journal.v1.ReadUnit
-	97,  // 65: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
+	75,  // 39: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
+	76,  // 40: volley.journal.v1.Entry.account_binding:type_name -> volley.journal.v1.AccountBinding
+	77,  // 41: volley.journal.v1.Entry.worker_accounts:type_name -> volley.journal.v1.WorkerAccounts
+	78,  // 42: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
+	68,  // 43: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
+	79,  // 44: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
+	80,  // 45: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
+	81,  // 46: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
+	82,  // 47: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
+	83,  // 48: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
+	84,  // 49: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
+	85,  // 50: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
+	86,  // 51: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
+	87,  // 52: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
+	88,  // 53: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
+	70,  // 54: volley.journal.v1.Entry.add_job_hosts:type_name -> volley.journal.v1.AddJobHosts
+	89,  // 55: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
+	90,  // 56: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
+	91,  // 57: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
+	92,  // 58: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
+	93,  // 59: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
+	94,  // 60: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
+	94,  // 61: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
+	95,  // 62: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
+	96,  // 63: volley.journal.v1.Entry.add_units:type_name -> volley.journal.v1.AddUnits
+	97,  // 64: volley.journal.v1.Entry.read_unit:type_name -> volley.journal.v1.ReadUnit
+	98,  // 65: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
 	3,   // 66: volley.journal.v1.Entry.receipt:type_name -> volley.journal.v1.Receipt
-	45,  // 67: volley.journal.v1.Entry.job_update:type_name -> volley.journal.v1.JobUpdate
-	98,  // 68: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	9,   // 69: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	10,  // 70: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	99,  // 71: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
-	100, // 72: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	89,  // 73: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
-	101, // 74: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
-	102, // 75: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	103, // 76: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
-	99,  // 77: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
-	104, // 78: volley.journal.v1.Rerun.steps:type_name -> volley.v1.FlowStep
-	105, // 79: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	106, // 80: volley.journal.v1.WorkerHello.foreign_uses:type_name -> volley.v1.ForeignUse
-	107, // 81: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	108, // 82: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	109, // 83: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	106, // 84: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
-	27,  // 85: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	110, // 86: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	111, // 87: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	37,  // 88: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	35,  // 89: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	112, // 90: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	36,  // 91: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
-	113, // 92: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	39,  // 93: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	38,  // 94: volley.journal.v1.LimitLedger.credential_pauses:type_name -> volley.journal.v1.CredentialPause
-	114, // 95: volley.journal.v1.CredentialPause.scope:type_name -> volley.v1.PauseScope
-	115, // 96: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	116, // 97: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
-	117, // 98: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
-	0,   // 99: volley.journal.v1.Purge.bound:type_name -> volley.journal.v1.AgeingBound
-	0,   // 100: volley.journal.v1.AgedJob.bound:type_name -> volley.journal.v1.AgeingBound
-	50,  // 101: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	51,  // 102: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	57,  // 103: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	62,  // 104: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	64,  // 105: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	66,  // 106: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	54,  // 107: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	55,  // 108: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	52,  // 109: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	118, // 110: volley.journal.v1.SnapshotFrame.usage:type_name -> volley.journal.v1.SnapshotUsage
-	119, // 111: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	120, // 112: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	77,  // 113: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	78,  // 114: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	79,  // 115: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	80,  // 116: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	49,  // 117: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	121, // 118: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	83,  // 119: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	84,  // 120: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	122, // 121: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
-	88,  // 122: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
-	90,  // 123: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	91,  // 124: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	92,  // 125: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	93,  // 126: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	123, // 127: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	124, // 128: volley.journal.v1.SnapshotFrame.gained_units:type_name -> volley.v1.UnitList
-	3,   // 129: volley.journal.v1.SnapshotFrame.receipt:type_name -> volley.journal.v1.Receipt
-	47,  // 130: volley.journal.v1.SnapshotFrame.aged_job:type_name -> volley.journal.v1.AgedJob
-	105, // 131: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	56,  // 132: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	53,  // 133: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	125, // 134: volley.journal.v1.SnapshotWorker.unix_accounts:type_name -> volley.v1.NodeAccounts
-	126, // 135: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	106, // 136: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
-	110, // 137: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	111, // 138: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	37,  // 139: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	35,  // 140: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	98,  // 141: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	9,   // 142: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	60,  // 143: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	99,  // 144: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
-	61,  // 145: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	45,  // 146: volley.journal.v1.SnapshotJob.updates:type_name -> volley.journal.v1.JobUpdate
-	59,  // 147: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	58,  // 148: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	127, // 149: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
-	128, // 150: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
-	129, // 151: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
-	130, // 152: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
-	68,  // 153: volley.journal.v1.SnapshotJob.bill:type_name -> volley.journal.v1.SnapshotBill
-	131, // 154: volley.journal.v1.SnapshotJob.findings:type_name -> volley.v1.Finding
-	131, // 155: volley.journal.v1.SnapshotJob.fatal_warning:type_name -> volley.v1.Finding
-	132, // 156: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	63,  // 157: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	133, // 158: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	65,  // 159: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	65,  // 160: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	134, // 161: volley.journal.v1.SnapshotBill.limits:type_name -> volley.v1.LimitBill
-	135, // 162: volley.journal.v1.SnapshotBill.before_run:type_name -> volley.v1.Bill
-	163, // [163:163] is the sub-list for method output_type
-	163, // [163:163] is the sub-list for method input_type
-	163, // [163:163] is the sub-list for extension type_name
-	163, // [163:163] is the sub-list for extension extendee
-	0,   // [0:163] is the sub-list for field type_name
+	46,  // 67: volley.journal.v1.Entry.job_update:type_name -> volley.journal.v1.JobUpdate
+	45,  // 68: volley.journal.v1.Entry.job_pace:type_name -> volley.journal.v1.JobPace
+	99,  // 69: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	9,   // 70: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	10,  // 71: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	100, // 72: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
+	101, // 73: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	90,  // 74: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
+	102, // 75: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	103, // 76: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	104, // 77: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
+	100, // 78: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
+	105, // 79: volley.journal.v1.Rerun.steps:type_name -> volley.v1.FlowStep
+	106, // 80: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	107, // 81: volley.journal.v1.WorkerHello.foreign_uses:type_name -> volley.v1.ForeignUse
+	108, // 82: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	109, // 83: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	110, // 84: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	107, // 85: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
+	27,  // 86: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	111, // 87: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	112, // 88: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	37,  // 89: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	35,  // 90: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	113, // 91: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	36,  // 92: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
+	114, // 93: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	39,  // 94: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	38,  // 95: volley.journal.v1.LimitLedger.credential_pauses:type_name -> volley.journal.v1.CredentialPause
+	115, // 96: volley.journal.v1.CredentialPause.scope:type_name -> volley.v1.PauseScope
+	116, // 97: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	117, // 98: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
+	118, // 99: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
+	119, // 100: volley.journal.v1.JobPace.idle_quota:type_name -> volley.v1.Finding
+	0,   // 101: volley.journal.v1.Purge.bound:type_name -> volley.journal.v1.AgeingBound
+	0,   // 102: volley.journal.v1.AgedJob.bound:type_name -> volley.journal.v1.AgeingBound
+	51,  // 103: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	52,  // 104: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	58,  // 105: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	63,  // 106: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	65,  // 107: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	67,  // 108: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	55,  // 109: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	56,  // 110: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	53,  // 111: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	120, // 112: volley.journal.v1.SnapshotFrame.usage:type_name -> volley.journal.v1.SnapshotUsage
+	121, // 113: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	122, // 114: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	78,  // 115: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	79,  // 116: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	80,  // 117: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	81,  // 118: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	50,  // 119: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	123, // 120: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	84,  // 121: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	85,  // 122: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	124, // 123: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
+	89,  // 124: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	91,  // 125: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	92,  // 126: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	93,  // 127: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	94,  // 128: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	125, // 129: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	126, // 130: volley.journal.v1.SnapshotFrame.gained_units:type_name -> volley.v1.UnitList
+	3,   // 131: volley.journal.v1.SnapshotFrame.receipt:type_name -> volley.journal.v1.Receipt
+	48,  // 132: volley.journal.v1.SnapshotFrame.aged_job:type_name -> volley.journal.v1.AgedJob
+	106, // 133: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	57,  // 134: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	54,  // 135: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	127, // 136: volley.journal.v1.SnapshotWorker.unix_accounts:type_name -> volley.v1.NodeAccounts
+	128, // 137: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	107, // 138: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
+	111, // 139: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	112, // 140: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	37,  // 141: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	35,  // 142: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	99,  // 143: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	9,   // 144: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	61,  // 145: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	100, // 146: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
+	62,  // 147: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	46,  // 148: volley.journal.v1.SnapshotJob.updates:type_name -> volley.journal.v1.JobUpdate
+	45,  // 149: volley.journal.v1.SnapshotJob.pace:type_name -> volley.journal.v1.JobPace
+	60,  // 150: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	59,  // 151: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	129, // 152: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
+	130, // 153: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
+	131, // 154: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
+	132, // 155: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
+	69,  // 156: volley.journal.v1.SnapshotJob.bill:type_name -> volley.journal.v1.SnapshotBill
+	119, // 157: volley.journal.v1.SnapshotJob.findings:type_name -> volley.v1.Finding
+	119, // 158: volley.journal.v1.SnapshotJob.fatal_warning:type_name -> volley.v1.Finding
+	133, // 159: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	64,  // 160: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	134, // 161: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	66,  // 162: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	66,  // 163: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	135, // 164: volley.journal.v1.SnapshotBill.limits:type_name -> volley.v1.LimitBill
+	136, // 165: volley.journal.v1.SnapshotBill.before_run:type_name -> volley.v1.Bill
+	166, // [166:166] is the sub-list for method output_type
+	166, // [166:166] is the sub-list for method input_type
+	166, // [166:166] is the sub-list for extension type_name
+	166, // [166:166] is the sub-list for extension extendee
+	0,   // [0:166] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -8915,14 +9033,15 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_DrawPoints)(nil),
 		(*Entry_Receipt)(nil),
 		(*Entry_JobUpdate)(nil),
+		(*Entry_JobPace)(nil),
 	}
 	file_volley_journal_v1_journal_proto_msgTypes[8].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[10].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[11].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[18].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[28].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[44].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[47].OneofWrappers = []any{
+	file_volley_journal_v1_journal_proto_msgTypes[45].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[48].OneofWrappers = []any{
 		(*SnapshotFrame_Header)(nil),
 		(*SnapshotFrame_Worker)(nil),
 		(*SnapshotFrame_Job)(nil),
@@ -8956,15 +9075,15 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_Receipt)(nil),
 		(*SnapshotFrame_AgedJob)(nil),
 	}
-	file_volley_journal_v1_journal_proto_msgTypes[55].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[63].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[56].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[64].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_journal_v1_journal_proto_rawDesc), len(file_volley_journal_v1_journal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   69,
+			NumMessages:   70,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
