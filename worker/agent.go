@@ -202,6 +202,7 @@ func (a *Agent) wireParts() {
 	sched.multiNode = &multiNodeJobs{mu: mu, log: log, core: a.core, link: link, mayStart: sched.mayStartRanks, onEnd: sched.forgetMultiNode}
 	a.permits = newPermits(mu, log, a.core, link, sched)
 	sched.permits, sched.waits.sched = a.permits, sched
+	sched.loads.sched = sched
 	a.reports.bills = &a.permits.client.Bills
 	a.reports.bills.Wake = a.reports.wake
 	a.sched, a.reports.sched, a.reports.core = sched, sched, a.core
@@ -367,6 +368,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		wg.Go(func() { watchGPUUse(inner, a.sched, a.devs) })
 		wg.Go(func() { a.sampler.Run(inner) })
 		wg.Go(func() { a.sched.waits.run(inner) })
+		wg.Go(func() { a.sched.loads.run(inner) })
 		a.procs.Hangs.ListProcesses = a.sched.listProcesses
 		wg.Go(func() { a.procs.Hangs.Run(inner, a.sched.link.wakeWriter) })
 	}

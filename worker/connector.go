@@ -295,6 +295,7 @@ func (c *connector) applyGrants(m *volleyv1.ConnectResponse) {
 		}
 	}
 	applyTimeouts(c.sched.jobs, m)
+	c.sched.applyTaskSizes(m)
 	for _, g := range m.GetGrants() {
 		c.sched.grant(g)
 	}
@@ -390,6 +391,8 @@ func (c *connector) writeLoop(ctx context.Context, s *session) error {
 		m.TaskSamples = c.sampler.TakeNews(&s.tasks)
 		m.UnixAccounts = s.accounts.TakeNews()
 		deviceNews := c.devs.TakeNews(&s.samples, m) || m.GetSilences() != nil || m.GetUnixAccounts() != nil
+		m.JobLoads = c.sched.loads.takeNews()
+		deviceNews = deviceNews || len(m.GetJobLoads()) > 0
 		m.Permits = c.permits.client.NextRequest() // last, because the delay until Send counts as network latency
 		if !deviceNews && m.GetTaskSamples() == nil && m.GetPermits() == nil && report == nil && store == "" && m.GetMachine() == nil && m.GetDisk() == nil && m.GetWaits() == nil && m.GetLeftJobs() == nil && m.GetImages() == nil && !m.GetDrain() && !m.GetReady() && !m.GetHeartbeat() && len(m.GetGangReady())+len(m.GetLeaseUses())+len(m.GetLiveHistories()) == 0 {
 			select {

@@ -119,6 +119,9 @@
 // tasks that it adopts. A permit that cannot be renewed in time is lost: the task is killed without its
 // grace period before another gets the permit, and is reported as preempted.
 //
+// The loadReporter tells the coordinator what such tasks use. If that answers with a TaskSize, the job's tasks reserve
+// that from then on, also those that run (resizeTasks in scheduler.go).
+//
 // # Tasks that wait
 //
 // The waitWatcher asks each task for what it waits (checkTasks in waitwatcher.go), reports that, and lends its CPU to

@@ -71,6 +71,15 @@ func (ps *idlePrograms) displace(s *slot, free resources) {
 	}
 }
 
+// resize changes what the programs of a job count as using.
+func (ps *idlePrograms) resize(job uint64, uses resources) {
+	for i, p := range *ps {
+		if p.Job() == job {
+			(*ps)[i].uses = uses
+		}
+	}
+}
+
 // dismissJob dismisses the programs of a job that is over.
 func (ps *idlePrograms) dismissJob(job uint64) {
 	for _, p := range *ps {

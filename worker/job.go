@@ -3,11 +3,13 @@
 package worker
 
 import (
+	"cmp"
 	"time"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/executor"
+	"github.com/volley-batch/volley/worker/internal/jobload"
 	"github.com/volley-batch/volley/worker/tasksample"
 )
 
@@ -34,6 +36,9 @@ type job struct {
 	supplyEnded bool
 	// fuser has no target if each index needs a process of its own.
 	fuser sharding.Fuser
+	// size is nil while its tasks reserve what the spec says.
+	size *volleyv1.TaskSize
+	load jobload.Job
 }
 
 func newJob(m *volleyv1.WorkerJob) *job {
@@ -65,6 +70,14 @@ func (j *job) noteDuration(d time.Duration, t *Task) {
 	if len(t.DoneRecords) == 0 { // else it had less to do than its count says
 		j.fuser.Note(t.Count, d)
 	}
+}
+
+// taskNeed is what one of its tasks reserves, unless it is a rank or has named devices.
+func (j *job) taskNeed() resources {
+	need := resourcesOf(j.Spec.GetResources())
+	need.cpu = cmp.Or(j.size.GetCpuMilli(), need.cpu)
+	need.memory = cmp.Or(j.size.GetMemoryBytes(), need.memory)
+	return need
 }
 
 // canStart reports whether all that its tasks need is here.

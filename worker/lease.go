@@ -53,7 +53,9 @@ type lease struct {
 func newLease(l *core.Lease[*lease]) *lease { return &lease{Lease: l} }
 
 func (l *lease) setJob(j *job) {
-	l.job, l.need, l.HasMetric = j, resourcesOf(j.Spec.GetResources()), j.metric
+	l.job = j
+	l.need = j.taskNeed()
+	l.HasMetric = j.metric
 	if j.Spec.GetCompanion() != nil {
 		l.need = resources{}
 	}

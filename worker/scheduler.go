@@ -63,6 +63,7 @@ type scheduler struct {
 	// Guarded by mu.
 	gate              startGate
 	waits             waitWatcher
+	loads             loadReporter
 	jobs              map[uint64]*job
 	free              resources
 	slots             []*slot // with the guests of overlaps
@@ -97,6 +98,9 @@ func (sc *scheduler) addJobs(list []*volleyv1.WorkerJob) {
 		}
 		j := newJob(m)
 		j.replaced = known
+		if j.Spec.GetResources().GetAutoCpu() { // what a task does before its first call counts too
+			sc.loads.follow(j)
+		}
 		sc.jobs[j.Number], added = j, append(added, j)
 	}
 	sc.prepareJobs(added...)
@@ -539,8 +543,7 @@ func (sc *scheduler) assignTask(s *slot, l *lease, warm *executor.WarmProgram) {
 	sc.core.Start(l.Lease, &s.held, l.job.fuseCount(l))
 	l.closeUnneededPermitQueue()
 	sc.permits.noteTaskStarted(l)
-	s.reserved = l.needOf(s.held.First)
-	sc.free.subtract(s.reserved)
+	sc.reserveRoom(s, l.job, l.needOf(s.held.First))
 	sc.busy++
 	sc.setUpTask(s, l)
 	if l.job.Spec.GetSbatch() != nil && sc.cfg.Launch != "" {
@@ -555,6 +558,69 @@ func (sc *scheduler) assignTask(s *slot, l *lease, warm *executor.WarmProgram) {
 		s.overlap = newOverlap(s)
 		s.task.Overlap = s.overlap
 	}
+}
+
+func (sc *scheduler) reserveRoom(s *slot, j *job, need resources) {
+	s.reserved = need
+	s.reservedFor = j
+	sc.free.subtract(need)
+	j.load.AddProcesses(1)
+}
+
+// releaseRoom ends reserveRoom, with the result of the slot's last task.
+func (sc *scheduler) releaseRoom(s *slot, r *Result) {
+	sc.free.add(s.reserved)
+	j := s.reservedFor
+	if j == nil { // it has rescued a checkpoint
+		return
+	}
+	s.reservedFor = nil
+	j.load.AddProcesses(-1)
+	if !j.warm {
+		j.load.NoteEndedProcess(s.task.PID(), time.Duration(r.CPUMillis)*time.Millisecond, int64(r.PeakKiB)<<10)
+	}
+}
+
+// applyTaskSizes changes what the tasks of jobs reserve, as a message says. Its jobs have been added.
+func (sc *scheduler) applyTaskSizes(m *volleyv1.ConnectResponse) {
+	if m.GetWelcome() != nil {
+		for j := range sc.loads.measured {
+			sc.resizeTasks(j, nil)
+		}
+	}
+	for _, size := range m.GetTaskSizes() {
+		if j := sc.jobs[size.GetJob()]; j != nil {
+			// A task that was granted with a smaller size must still be able to start.
+			sc.resizeTasks(j, &volleyv1.TaskSize{CpuMilli: min(size.GetCpuMilli(), sc.total.cpu), MemoryBytes: min(size.GetMemoryBytes(), sc.total.memory)})
+		}
+	}
+}
+
+func (sc *scheduler) resizeTasks(j *job, size *volleyv1.TaskSize) {
+	if j.size == nil && size == nil {
+		return
+	}
+	j.size = size
+	need := j.taskNeed()
+	for l := range sc.core.allLeases {
+		if l.job == j {
+			l.need = need
+		}
+	}
+	for _, s := range sc.slots {
+		if s.reservedFor == j {
+			sc.free.add(s.reserved)
+			s.reserved = need
+			sc.free.subtract(need)
+		}
+	}
+	for _, s := range sc.slots {
+		if s.wait.lentCPU > 0 && s.lease.job == j {
+			s.endLoan()
+			s.lendCPU()
+		}
+	}
+	sc.programs.resize(j.Number, need)
 }
 
 // setUpTask fills in the task that the core has started in s, except for its devices.
@@ -593,7 +659,7 @@ func (sc *scheduler) reserveDevices(l *lease, t *Task, warm *executor.WarmProgra
 // if there is none: the slot is idle then. warm is the program that the task has left; nil: none.
 func (sc *scheduler) finishTask(s *slot, r *Result, warm *executor.WarmProgram) bool {
 	sc.mu.Lock()
-	sc.free.add(s.reserved)
+	sc.releaseRoom(s, r)
 	if !s.task.Devices.IsEmpty() {
 		sc.devs.Release(s.task.Devices)
 	}
@@ -825,8 +891,7 @@ func (sc *scheduler) resumeTask(s *slot, l *lease, x *executor.Adopted) {
 	s.lease, s.adopted = l, x
 	s.setTaskOf(l)
 	t.MarkStarted()
-	s.reserved = l.needOf(t.Index)
-	sc.free.subtract(s.reserved)
+	sc.reserveRoom(s, l.job, l.needOf(t.Index))
 	sc.devs.Reserve(t.Devices)
 	sc.devs.NameJobInLocks(t.Devices, t.JobID, t.Spec)
 	sc.procs.ResumeTask(t, x)

@@ -28,7 +28,9 @@ type slot struct {
 	lease    *lease    // nil: idle
 	held     core.Task // the task as the core knows it
 	reserved resources
-	wait     taskWait
+	// reservedFor is the job whose tasks keep it busy; nil: it is idle, or a guest.
+	reservedFor *job
+	wait        taskWait
 	// hasAllTime is the answer of allocation.noteStart.
 	hasAllTime bool
 	// overlap is set while it runs tasks of a warm program. It is then busy even without a lease.

@@ -85,6 +85,7 @@ type Dispatcher struct {
 	malformed malformedReports
 
 	silenceLoop *reconcile.Queue[struct{}]
+	paces       *paceSetter
 }
 
 // New returns a dispatcher. The engine needs its Release, so the engine is set
@@ -100,6 +101,7 @@ func New(log *slog.Logger) *Dispatcher {
 	d.silenceLoop = reconcile.New(1, silenceEnder{d}.endOverdueAttempts)
 	d.silenceLoop.LogErrorsTo(log, "silent tasks")
 	d.permits.checkPauses = d.checkPauses
+	d.paces = newPaceSetter(d, log)
 	return d
 }
 
@@ -186,6 +188,7 @@ func (d *Dispatcher) Close() {
 	defer cancel()
 	d.pauseLoop.Close()
 	d.silenceLoop.Close()
+	d.paces.loop.Close()
 	d.permits.journalFinalUsage(ctx)
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -200,6 +203,7 @@ func (d *Dispatcher) Reset() {
 	err := d.unavailable(engine.ErrNotLeader)
 	d.pauseLoop.Reset()
 	d.silenceLoop.Reset()
+	d.paces.reset()
 	d.permits.reset()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -273,6 +277,13 @@ func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 			d.permits.updateBudget(st.Job(e.Job), e.Terminal)
 			if e.Terminal {
 				d.multiNodeJobs.drop(e.Job)
+				d.paces.forgetJob(e.Job)
+			}
+		case state.TaskSizeEffect:
+			for _, s := range d.sessions {
+				if s.hasSentJob(e.Size.GetJob()) || e.Size.GetJob() <= s.lastJobBefore {
+					s.queue(func(m *volleyv1.ConnectResponse) { m.TaskSizes = append(m.TaskSizes, e.Size) })
+				}
 			}
 		case state.TimeoutEffect:
 			for _, s := range d.sessions {
@@ -408,14 +419,18 @@ func (d *Dispatcher) attach(st *state.State, e state.HelloEffect, pace uint32) {
 			m.WantedAccounts = wanted
 		}
 		for _, h := range s.hello.GetHeld() {
-			// The worker may have restarted, and it stores neither secrets nor a changed timeout.
+			// The worker may have restarted, and it stores neither secrets, nor a changed timeout or size.
 			if l := st.Lease(h.GetLeaseId()); l != nil && l.Worker == e.Worker {
-				if j := st.Job(l.Job); j != nil && (len(j.Spec.GetSecrets()) > 0 || j.HasChangedTimeout()) {
+				if j := st.Job(l.Job); j != nil && hasMoreThanSpec(j) {
 					s.addJobSpec(m, st, j)
 				}
 			}
 		}
 	})
+}
+
+func hasMoreThanSpec(j *state.Job) bool {
+	return len(j.Spec.GetSecrets()) > 0 || j.HasChangedTimeout() || j.IsPaced()
 }
 
 // Connect serves one stream of a worker.

@@ -142,6 +142,9 @@ func (s *session) addJobSpec(m *volleyv1.ConnectResponse, st *state.State, j *st
 	if j.HasChangedTimeout() {
 		m.JobTimeouts = append(m.JobTimeouts, &volleyv1.JobTimeout{Job: j.ID, TimeoutMs: j.TimeoutMS()})
 	}
+	if j.IsPaced() {
+		m.TaskSizes = append(m.TaskSizes, j.TaskSize())
+	}
 	if renewed := s.d.renewedCredentialsOf(st, j); renewed != nil {
 		m.RenewedCredentials = append(m.RenewedCredentials, renewed)
 	}
@@ -359,6 +362,7 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 	if m.GetWaits() != nil || m.GetDisk() != nil || m.GetSilences() != nil {
 		s.d.noteWaits(s, m)
 	}
+	s.d.paces.addLoads(s.worker, m.GetJobLoads())
 	if m.GetImages() != nil {
 		s.d.images.report(s, m.GetImages())
 	}

@@ -201,6 +201,12 @@ func (t *Task) Sample() tasksample.Task {
 	return sample
 }
 
+// PID is that of the first process of the task, or 0 if it is not known.
+func (t *Task) PID() int { return int(t.pid.Load()) }
+
+// HasAskedForPermit reports whether the warm program of the task has since its start.
+func (t *Task) HasAskedForPermit() bool { return t.permitWaits.Load().HasAsked() }
+
 func (t *Task) setProcessPlace(place processPlace) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

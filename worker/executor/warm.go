@@ -250,6 +250,7 @@ func (x *warmRun) start() (err error) {
 	s.out.KeepOpen() // the log of a task has all its processes
 	w := newWarmProgram(t)
 	w.session.Clock = &s.waits.Clock
+	s.waits.BeginProcess()
 	w.exec = execution{task: t, index: t.Index, count: t.Count, socket: s.sock.Path, needsPID: true}
 	c := &w.exec
 	defer func() {

@@ -26,6 +26,8 @@ const (
 	minMessageGap = 2 * time.Millisecond
 	// minClockQueryGap is the same for messages that only ask for the coordinator's clock.
 	minClockQueryGap = 5 * time.Millisecond
+	// usualDelay, and two round trips, is how long a permit of an idle limit may take.
+	usualDelay = 10 * time.Millisecond
 	// slotCheckEvery is how often slots are checked for expiry. Timers stand still while the machine is
 	// suspended, and this bounds how late that is noticed.
 	slotCheckEvery = 250 * time.Millisecond
@@ -40,6 +42,7 @@ type Client struct {
 	// Bills has what jobs have used. The owner reports it.
 	Bills Bills
 
+	calls  callMeter
 	notify func()
 	now    func() clock.Moment
 	// pending is set if NextRequest may have a message.
@@ -163,8 +166,13 @@ func (c *Client) reserveSlow(ctx context.Context, first waiter, lead time.Durati
 		w.kind.queue = append(w.kind.queue, w)
 		c.markDirtyIfNeeded(w.kind, c.now())
 	}
+	unavoidable := usualDelay + 4*c.clock.bound
 	c.unlockAndNotify()
-	if err := c.awaitPermit(ctx, w, lead); err != nil {
+	began := c.now()
+	c.calls.beginWait(w.kind.job, began)
+	err := c.awaitPermit(ctx, w, lead)
+	c.calls.endWait(w.kind.job, c.now(), min(c.now().Sub(began), unavoidable))
+	if err != nil {
 		return nil, err
 	}
 	return &Reservation{client: c, kind: w.kind, block: w.block, end: w.end}, nil
@@ -667,6 +675,9 @@ func (c *Client) Signal(limit string, s Signal) {
 func (c *Client) AddToBill(job uint64, limit string, delta *volleyv1.Bill) {
 	c.Bills.add(job, limit, delta)
 }
+
+// TakeCallTimes returns what the requests of each job have done since the last call. It does not block.
+func (c *Client) TakeCallTimes() map[uint64]CallTimes { return c.calls.take(c.now()) }
 
 // queueSignal adds s to the next request.
 func (c *Client) queueSignal(s *pendingSignal) {

@@ -23,6 +23,8 @@ type Reservation struct {
 	released atomic.Bool
 	refunded atomic.Bool
 	settled  atomic.Bool
+	// isCalling is set from a successful Use until Release.
+	isCalling atomic.Bool
 	// outlivesRelease is set if its cost may be corrected after Release. Its holder then calls markCostFinal.
 	outlivesRelease bool
 	// onRelease is called when its slot is released; nil: nothing is. The pointer keeps the type comparable.
@@ -59,10 +61,12 @@ func (p *Reservation) Use() error {
 		return ErrLate
 	}
 	c := p.client
-	if c.now() <= p.end {
+	if now := c.now(); now <= p.end {
 		if s := p.block.slot; s != nil && !c.useSlot(s) {
 			return ErrLate
 		}
+		c.calls.beginCall(p.kind.job, now)
+		p.isCalling.Store(true)
 		if p.kind.startsTask {
 			p.billStatedCosts()
 		}
@@ -131,6 +135,9 @@ func (p *Reservation) Lost() <-chan struct{} {
 
 // Release gives the permit back. It does not block.
 func (p *Reservation) Release() {
+	if p.isCalling.Swap(false) {
+		p.client.calls.endCall(p.kind.job, p.client.now())
+	}
 	if !p.outlivesRelease {
 		p.markCostFinal()
 	}

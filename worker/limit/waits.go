@@ -16,14 +16,15 @@ type Waits struct {
 	// may then be waiting for itself, and only its timeout would end that.
 	Clock clock.Pausable
 
-	mu      sync.Mutex
-	limits  []limitWaits // with waits or slots
-	asked   []*Request   // those that wait
-	wroteAt clock.Moment // see WroteSince
-	pages   []openPage
-	task    Stoppable // nil: not known
-	paused  bool
-	forward func(paused bool) // nil: none
+	mu       sync.Mutex
+	limits   []limitWaits // with waits or slots
+	asked    []*Request   // those that wait
+	wroteAt  clock.Moment // see WroteSince
+	pages    []openPage
+	task     Stoppable // nil: not known
+	paused   bool
+	hasAsked bool              // since BeginProcess
+	forward  func(paused bool) // nil: none
 }
 
 // limitWaits counts the permits of one limit that a task waits for, and those with slots that it holds.
@@ -52,6 +53,23 @@ func (w *Waits) isTaskStopped() bool {
 	task := w.task
 	w.mu.Unlock()
 	return task != nil && task.IsStopped()
+}
+
+// BeginProcess says that requests come from a new process from now on.
+func (w *Waits) BeginProcess() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.hasAsked = false
+}
+
+// HasAsked reports whether the process has asked for a permit. w may be nil.
+func (w *Waits) HasAsked() bool {
+	if w == nil {
+		return false
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.hasAsked
 }
 
 // IsPaused reports whether Clock is. w may be nil.
@@ -162,6 +180,7 @@ func (w *Waits) addCounts(r *Request, waiting, held int) {
 	case len(r.Limits) == 0:
 	case waiting > 0:
 		w.asked = append(w.asked, r)
+		w.hasAsked = true
 	case waiting < 0:
 		at := slices.Index(w.asked, r)
 		w.asked = slices.Delete(w.asked, at, at+1)

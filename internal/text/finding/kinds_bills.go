@@ -77,6 +77,11 @@ var (
 		Remedy:    "`volley limit set <subject> --keep-answers` keeps future ones",
 		Separator: ": ",
 	})
+	QuotaIdle = define(topicBills, &Kind{
+		Name:     "quota-idle",
+		Severity: Info,
+		Meaning:  "The job has used less than half of its limit. The hint names what has held it back, such as its CPUs or its `concurrency`.",
+	})
 	CallsPaidTwice = define(topicBills, &Kind{
 		Name:      "calls-paid-twice",
 		Severity:  Critical,
