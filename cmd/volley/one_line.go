@@ -107,6 +107,16 @@ func runSoManyAtOnce(spec *volleyv1.JobSpec, tasks int, mayShareCPUs bool) {
 	}
 }
 
+// keepToJobsFlag makes --jobs the concurrency of a job or step whose number of tasks Volley would choose otherwise.
+func keepToJobsFlag(spec *volleyv1.JobSpec, tasks int) {
+	if spec.GetResources().GetAutoCpu() && spec.GetSpace() != nil {
+		spec.Concurrency = cmp.Or(spec.GetConcurrency(), uint64(tasks))
+	}
+	for _, step := range spec.GetFlow().GetSteps() {
+		keepToJobsFlag(step.GetSpec(), tasks)
+	}
+}
+
 // checkLineFlags refuses what is wrong before any input is read.
 func checkLineFlags(cmd *cobra.Command, o *lineOptions) error {
 	if cmd.Flags().Changed("image") && o.from.Image == "" {

@@ -291,6 +291,7 @@ func (r *runner) place(ctx context.Context) error {
 	}
 	r.session = r.launch.Session
 	if r.session.RunsTasks() {
+		keepToJobsFlag(r.job.Spec, r.options.jobs)
 		return nil
 	}
 	const reason = "the worker of another process runs the tasks"

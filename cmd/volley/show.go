@@ -301,6 +301,9 @@ func resourcesText(r *volleyv1.Resources) string {
 		milli = 1000
 	}
 	cpu := cpusText(milli) + " CPU"
+	if r.GetAutoCpu() && r.GetCpuMilli() == 0 {
+		cpu = "up to 1 CPU"
+	}
 	if r.GetMemoryBytes() > 0 {
 		cpu += ", " + render.Bytes(r.GetMemoryBytes())
 	}

@@ -21,5 +21,5 @@ class Ask:
 MODEL = os.environ["MODEL"]
 prompts = Path("prompts.txt").read_text().splitlines()
 proxy = {"api.openai.com": "llm"}  # requests to this host count for the limit llm
-for answer in volley.map(Ask, prompts, batch=32, concurrency=1, proxy=proxy, secrets=["OPENAI_API_KEY"], errors="return"):
+for answer in volley.map(Ask, prompts, proxy=proxy, secrets=["OPENAI_API_KEY"], errors="return"):
     print(answer)

@@ -375,6 +375,9 @@ func (w *jobFileWriter) addCheckpoint() {
 func resourcesNode(r *volleyv1.Resources) *yaml.Node {
 	node := newLine()
 	node.setNumber("cpu", float64(r.GetCpuMilli())/1000, "")
+	if r.GetAutoCpu() && r.GetCpuMilli() == 0 {
+		node.setText("cpu", "auto")
+	}
 	if !r.GetMemoryFromQueue() {
 		node.setNumber("memory", float64(r.GetMemoryBytes())/(1<<20), "MiB")
 	}

@@ -78,6 +78,9 @@ func dropNewDefaultsOf(spec *volleyv1.JobSpec, defaults []jobfile.EditionSetting
 			warnings = append(warnings, olderClusterWarning("metric.printed", "a metric that tasks only print needs metric.pattern"))
 		}
 	}
+	if isDefault("resources.cpu") {
+		spec.Resources.AutoCpu = false
+	}
 	if isDefault("spareLoaders") {
 		spec.SpareLoaders = false
 	}

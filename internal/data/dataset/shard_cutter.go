@@ -10,10 +10,12 @@ import (
 )
 
 // A warm program without `shard` gets about servedTasks tasks: enough to keep the slots of a few
-// machines busy to the end. maxServedRows keeps a task short.
+// machines busy to the end. With Map.has_many_tasks it gets about manyServedTasks, since each of hundreds of processes
+// needs many. maxServedRows keeps a task short.
 const (
-	servedTasks   = 64
-	maxServedRows = 16 << 10
+	servedTasks     = 64
+	manyServedTasks = 16 << 10
+	maxServedRows   = 16 << 10
 )
 
 // HasShards reports whether the tasks of a map follow a layout. If not, task i is record i.
@@ -39,7 +41,11 @@ func NewShardCutter(m *volleyv1.Map, todo uint64, b *sharding.LayoutBuilder) *Sh
 	switch {
 	case c.rows > 0 || c.bytes > 0:
 	case m.GetServe():
-		c.rows = 1 << (bits.Len64(min(max(todo/servedTasks, 1), maxServedRows)) - 1)
+		tasks := uint64(servedTasks)
+		if m.GetHasManyTasks() {
+			tasks = manyServedTasks
+		}
+		c.rows = 1 << (bits.Len64(min(max(todo/tasks, 1), maxServedRows)) - 1)
 		if batch := uint64(m.GetBatch()); batch > 0 {
 			c.rows = max(c.rows/batch, 1) * batch
 		}

@@ -31,6 +31,7 @@ var editionRows = append([]editionRow{
 	{"metric.printed", "true", canReadPrinted, "the metric is found in what tasks print"},
 	{"errexit", "true", hasOwnScript, "the script stops at a command that fails"},
 	{"spareLoaders", "true", anyJob, "a stopped program can save while its data loaders live"},
+	{"resources.cpu", "auto", canFillLimit, "as many tasks run at once as fill the limit"},
 	{"credentials", credentialsOfWorker, mapsWithWorkerCredentials, "the workers' credentials also write to S3"},
 	{"results.compact", "true", hasTableOfTasks, "the table's small parts are merged"},
 	{"map.grow.incremental", "true", isCrawl, `a row with "reuse": false is fetched in every run`},
@@ -57,6 +58,24 @@ func anyJob(*node) bool { return true }
 
 // runsWithoutImage: an image has variables of its own, as it does when it is run by hand.
 func runsWithoutImage(job *node) bool { return job.get("image") == nil }
+
+// canFillLimit is true for many tasks that name a limit, and need nothing of a node but CPU and memory. A search is
+// left out, since it learns less from trials that run together.
+func canFillLimit(job *node) bool {
+	sampler := job.get("sweep").get("sampler")
+	isSearch := sampler != nil && strings.EqualFold(sampler.text, "tpe")
+	hasManyTasks := job.firstOf("map", "array", "sweep") != nil && !isSearch
+	sharesNode := job.firstOf("multiNode", "sbatch") == nil && job.get("resources").firstOf("gpu", "exclusive") == nil
+	return hasManyTasks && sharesNode && namesLimit(job)
+}
+
+func namesLimit(job *node) bool {
+	isRoute := func(e entry) bool {
+		return e.key.text == "VOLLEY_CRAWL" || strings.HasPrefix(e.key.text, "VOLLEY_UPSTREAM_")
+	}
+	env := job.get("env")
+	return job.firstOf("proxy", "limits", "rate") != nil || (env != nil && slices.ContainsFunc(env.entries, isRoute))
+}
 
 func mapsWithWorkerCredentials(job *node) bool {
 	whose := job.get("map").get("credentials")

@@ -69,6 +69,31 @@ func TestEditionExpandsToOrdinarySettings(t *testing.T) {
 	}
 }
 
+func TestEditionLetsJobsFillTheirLimits(t *testing.T) {
+	t.Parallel()
+	const search = "sweep: {sampler: tpe, points: 9, params: {x: {float: [0, 1]}}}\nmetric: {name: m, goal: min}\n"
+	for job, want := range map[string]bool{
+		"array: 9":                                          false,
+		"limits: [api]":                                     false,
+		"array: 9\nlimits: [api]":                           true,
+		"array: 9\nrate: 5/1s\nconcurrency: 20":             true,
+		"map: {over: '*.go'}\nproxy: {'*': web}":            true,
+		"array: 9\nenv: {VOLLEY_UPSTREAM_API: 'http://a'}":  true,
+		"array: 9\nlimits: [api]\nresources: {memory: 1GB}": true,
+		"array: 9\nlimits: [api]\nresources: {cpu: 1}":      false,
+		"array: 9\nlimits: [api]\nresources: {gpu: 1}":      false,
+		"array: 9\nresources: {cpu: Auto}":                  true,
+		search + "limits: [api]":                            false,
+	} {
+		file, err := parse("job.yaml", []byte("run: a\nedition: 2027\n"+job), Options{})
+		if err != nil {
+			t.Errorf("%q: %v", job, err)
+		} else if got := file.Spec.GetResources().GetAutoCpu(); got != want {
+			t.Errorf("%q: cpu is auto: %v, want %v", job, got, want)
+		}
+	}
+}
+
 func TestOtherEditionsAreRefused(t *testing.T) {
 	t.Parallel()
 	for _, value := range []string{"2028", "true", "[2027]", "2026\nsteps: {a: {}}"} {

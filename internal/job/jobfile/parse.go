@@ -95,6 +95,9 @@ func decodeStored(name string, root *node, late *lateNames) (*File, error) {
 	} else if readFields(d, root, "", jobFields, spec) {
 		c := specChecker{report: &d.report, root: root, spec: spec, hasUnknownKeys: d.unknownKeys > 0}
 		c.check()
+		if m := spec.GetSpace().GetMap(); m.GetServe() {
+			m.HasManyTasks = spec.GetResources().GetAutoCpu()
+		}
 		addRecordsDependency(&d.report, spec, root)
 		addPointsDependency(&d.report, spec, root)
 		readJobInputs(d, spec, root)

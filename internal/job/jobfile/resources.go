@@ -24,8 +24,8 @@ func readResources(d *decoder, n *node, path string) *volleyv1.Resources {
 
 var resourceFields = []field[*volleyv1.Resources]{
 	{
-		key: "cpu", typ: "number", def: "1", doc: "Number of CPUs, in steps of 0.001.", example: "cpu: 0.5",
-		read: func(d *decoder, n *node, path string, r *volleyv1.Resources) { r.CpuMilli, _ = d.cpu(n, path) },
+		key: "cpu", typ: "number | auto", def: "1", example: "cpu: 0.5", read: readCPU,
+		doc: "Number of CPUs, in steps of 0.001. With auto, tasks that mostly wait for a server under a limit reserve only what they use, and as many run at once as fill the limit, or as `concurrency` says.",
 	},
 	{
 		key: "memory", typ: "size", def: "no limit", doc: "Memory that the processes of a task hold together; a task that takes more is killed. Mapped files and address space that is only reserved do not count.", example: "memory: 512MiB",
@@ -44,6 +44,14 @@ var resourceFields = []field[*volleyv1.Resources]{
 		key: "exclusive", typ: "true | false", def: "false", doc: "No other task on the same node.", example: "exclusive: true",
 		read: func(d *decoder, n *node, path string, r *volleyv1.Resources) { r.Exclusive = d.boolean(n, path) },
 	},
+}
+
+func readCPU(d *decoder, n *node, path string, r *volleyv1.Resources) {
+	if strings.EqualFold(n.text, "auto") {
+		r.AutoCpu = true
+		return
+	}
+	r.CpuMilli, _ = d.cpu(n, path)
 }
 
 var gpuFields = []field[*volleyv1.Resources]{

@@ -103,13 +103,29 @@ def _prepare_map(shipment: Shipment, table: ItemTable, batch: int | None, needs:
     shipment.flags += table.declare_files(in_place=bool(needs.get("workdir")) and not needs.get("image"), on=needs.get("on"))
     space: dict[str, Any] = {"over": table.path, "serve": True, "files": table.file_columns}
     entry = functools.partial(serve_items, batch=batch or _DEFAULT_BATCH)
+    limits = needs.pop("limits", None)
+    fills_limit = _fills_limit(needs, has_limit=bool(limits or needs.get("proxy")) or _has_base_url(needs))
     if is_async(shipment.function):
         entry = functools.partial(serve_items_concurrently, batch=batch or _DEFAULT_IN_FLIGHT)
-        space["shard"] = {"rows": entry.keywords["batch"] * _ROUNDS_PER_TASK}
-    limits = needs.pop("limits", None)
+        if not fills_limit:  # many processes need short tasks
+            space["shard"] = {"rows": entry.keywords["batch"] * _ROUNDS_PER_TASK}
     if limits:
         entry = functools.partial(serve_under_limits, serve=entry, limits=_to_limits(limits))
+    if limits and fills_limit:  # the edition would, if the job named these limits
+        needs["cpu"] = "auto"
     return space, entry
+
+
+def _has_base_url(needs: dict[str, Any]) -> bool:
+    return any(name == "VOLLEY_CRAWL" or name.startswith("VOLLEY_UPSTREAM_") for name in needs.get("env") or ())
+
+
+def _fills_limit(needs: dict[str, Any], *, has_limit: bool) -> bool:
+    """Return whether Volley chooses how many processes run, as with `resources.cpu: auto`."""
+    resources = {**needs.get("resources", {}), **{key: needs[key] for key in ("cpu", "gpu") if needs.get(key) is not None}}
+    if resources.keys() & {"cpu", "gpu", "exclusive"}:
+        return resources.get("cpu") == "auto"
+    return has_limit and bool(current_log().edition)
 
 
 def _run_map(
