@@ -114,6 +114,12 @@ bench-trials: build ## Time a sweep of short scikit-learn trials with volley.swe
 	@$(call bench-packages,cloudpickle==3.1.3 joblib==1.6.0 scikit-learn==1.10.0)
 	PYTHONPATH='$(CURDIR)/python/src' $(BENCH_PYTHON) bench/functions/short_trials.py $(TRIALS)
 
+.PHONY: bench-quota
+bench-quota: build ## How much of a quota functions and commands use by themselves (Linux; QUOTA='--only async --latency 10')
+	@$(call bench-packages,cloudpickle==3.1.3 httpx==0.29.0)
+	@$(BENCH_PYTHON) -m compileall -q python/src
+	PYTHONPATH='$(CURDIR)/python/src' $(ONLY_LOOPBACK) '$(CURDIR)/$(BENCH_PYTHON)' -B bench/quota/quota_use.py $(QUOTA)
+
 .PHONY: bench-pools
 bench-pools: build deps ## Time to the first result from an empty pool by SSH and Slurm, beside Dask-jobqueue (root; POOLS='--rounds 3')
 	@$(call bench-packages,'dask[distributed]==2027.1.0' dask-jobqueue==0.9.0)
