@@ -86,6 +86,8 @@ type Dispatcher struct {
 
 	silenceLoop *reconcile.Queue[struct{}]
 	paces       *paceSetter
+
+	spending *spendingGuard
 }
 
 // New returns a dispatcher. The engine needs its Release, so the engine is set
@@ -102,6 +104,7 @@ func New(log *slog.Logger) *Dispatcher {
 	d.silenceLoop.LogErrorsTo(log, "silent tasks")
 	d.permits.checkPauses = d.checkPauses
 	d.paces = newPaceSetter(d, log)
+	d.spending = newSpendingGuard(d)
 	return d
 }
 
@@ -189,6 +192,7 @@ func (d *Dispatcher) Close() {
 	d.pauseLoop.Close()
 	d.silenceLoop.Close()
 	d.paces.loop.Close()
+	d.spending.loop.Close()
 	d.permits.journalFinalUsage(ctx)
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -204,6 +208,7 @@ func (d *Dispatcher) Reset() {
 	d.pauseLoop.Reset()
 	d.silenceLoop.Reset()
 	d.paces.reset()
+	d.spending.reset()
 	d.permits.reset()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -275,6 +280,7 @@ func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 			}
 		case state.JobEffect:
 			d.permits.updateBudget(st.Job(e.Job), e.Terminal)
+			d.spending.noteChange(st, e.Job)
 			if e.Terminal {
 				d.multiNodeJobs.drop(e.Job)
 				d.paces.forgetJob(e.Job)

@@ -24,24 +24,6 @@ func DropBills(r *journalv1.WorkerReport) {
 	}
 }
 
-// billsWithAlarms returns the bills of a report that need FormatFindings.
-func billsWithAlarms(r *journalv1.WorkerReport) (bills []*volleyv1.Bill) {
-	for _, charges := range r.GetReport().GetBills().GetJobs() {
-		for _, l := range charges.GetLimits() {
-			if b := l.GetBill(); max(b.GetNotUnderstood(), b.GetNoCredit()) > 0 || b.GetNotUnderstoodEndpoint() != "" {
-				bills = append(bills, b)
-			}
-		}
-	}
-	return bills
-}
-
-func clearAlarms(b *volleyv1.Bill) {
-	b.NotUnderstood = 0
-	b.NotUnderstoodEndpoint = ""
-	b.NoCredit = 0
-}
-
 // wholeOf returns the flow or the sweep of which j runs a task, or nil.
 func wholeOf(jobs *jobTable, j *Job) *Job {
 	return jobs.byID[cmp.Or(j.Spec.GetStepOf().GetJob(), j.Spec.GetSweepPoint().GetJob())]
@@ -90,6 +72,7 @@ func noteBillSerial(j *Job, report *volleyv1.BillReport) bool {
 
 // renewBudget begins another run of a writable job. The tries of a step are one run, since nobody has asked for each.
 func renewBudget(j *Job) {
+	forgetAlarms(j)
 	if j.bill == nil || j.Spec.GetStepOf() != nil {
 		return
 	}

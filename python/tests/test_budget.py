@@ -5,7 +5,9 @@ import http.server
 import json
 import os
 import threading
+import time
 import urllib.request
+from pathlib import Path
 
 import pytest
 
@@ -15,12 +17,19 @@ from volley._connection import call
 
 @pytest.fixture
 def api():
-    """Yield the URL of a model whose answers have 100 tokens, and the list of its prompts."""
+    """Yield the URL of a model whose answers have 100 tokens, and the list of its prompts.
+
+    It has no credit for a prompt while a file of that name exists.
+    """
     prompts = []
 
     class Model(http.server.BaseHTTPRequestHandler):
         def do_POST(self):
-            prompts.append(json.loads(self.rfile.read(int(self.headers["Content-Length"])))["messages"][0]["content"])
+            prompt = json.loads(self.rfile.read(int(self.headers["Content-Length"])))["messages"][0]["content"]
+            if os.path.isabs(prompt) and os.path.exists(prompt):
+                self.send_error(402)
+                return
+            prompts.append(prompt)
             self.send_response(200)
             self.send_header("Content-Type", "application/json")
             self.end_headers()
@@ -61,3 +70,35 @@ def test_map_stops_at_its_budget_and_continues(api, capsys):
 
     call("limit", "set", "llm", "--keep-answers")
     assert "answers that the limit llm has kept lower that" in volley.map(ask, ["new"], dry_run=True, **options).text
+
+
+def test_map_stops_without_credit_and_continues(api: tuple[str, list[str]], tmp_path: Path) -> None:
+    def ask(prompt: str) -> str:
+        body = json.dumps({"model": "m", "messages": [{"role": "user", "content": prompt}]}).encode()
+        urllib.request.urlopen(os.environ["VOLLEY_LIMIT_URL_LLM"] + "/v1/chat/completions", body).read()
+        return prompt
+
+    url, prompts = api
+    call("limit", "create", "llm", "--rate=100/1s")
+    unpaid = tmp_path / "unpaid"
+    unpaid.touch()
+    items = ["a", "b", str(unpaid), "c"]
+    options = {"env": {"VOLLEY_UPSTREAM_LLM": url}, "edition": 2027, "concurrency": 1}
+    with pytest.raises(volley.JobFailed, match="(?s)^Stopped the run because .* no credit: add credit.*run it again to continue") as stop:
+        list(volley.map(ask, items, **options))
+    assert stop.value.job.progress.failed == 0
+
+    unpaid.unlink()
+    assert list(volley.map(ask, items, **options)) == items
+    assert sorted(prompts) == sorted(items)
+
+
+def test_map_whose_budget_sees_no_request_stops_early() -> None:
+    def ask(prompt: int) -> int:
+        time.sleep(0.05)  # a client that ignores the proxy
+        return prompt
+
+    call("limit", "create", "llm", "--rate=100/1s", "--price=input=1,output=1")
+    with pytest.raises(volley.JobFailed, match="no request passes the budget.* check that") as stop:
+        list(volley.map(ask, range(100_000), proxy={"api.example.com": "llm"}, budget=1, edition=2027))
+    assert stop.value.job.progress.failed == 0

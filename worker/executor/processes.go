@@ -24,6 +24,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/rsh"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/sys/unixaccount"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/core"
 	"github.com/volley-batch/volley/worker/devices"
@@ -685,7 +686,10 @@ func (p *Processes) openDownloader(j *Job) (*limit.Downloader, error) {
 func (p *Processes) asker(t *Task, waits *limit.Waits) limit.Requester {
 	t.permitWaits.Store(waits)
 	waits.SetTask(t)
-	return limit.Requester{Taker: p.Permits, Settings: &p.Limits, Waits: waits, Job: t.Job, Priority: t.Spec.GetPriority()}
+	return limit.Requester{
+		Taker: p.Permits, Settings: &p.Limits, Waits: waits, Job: t.Job, Priority: t.Spec.GetPriority(),
+		StopsWithoutCredit: finding.ActionFor(t.Spec.GetWarningRules(), finding.NoCredit.New("", "")) == finding.Fail,
+	}
 }
 
 // remoteShellOf returns nil unless t is a rank, or a companion, which calls the API on such a connection.

@@ -22,6 +22,9 @@ type biller interface {
 // billDelay is how long charges wait for a report of results, before they are worth one of their own.
 const billDelay = time.Second
 
+// alarmDelay replaces it for charges that may stop their job.
+const alarmDelay = 50 * time.Millisecond
+
 // Bills collects what jobs use until the worker reports it. Its zero value is ready, and safe for concurrent use.
 type Bills struct {
 	// Wake is called when DueAt has changed. It is set before the first use, may be nil, and must not block.
@@ -42,6 +45,12 @@ func (b *Bills) add(job uint64, limit string, delta *volleyv1.Bill) {
 	if b.byJob == nil {
 		b.byJob = map[uint64]map[string]*volleyv1.Bill{}
 		b.dueAt = time.Now().Add(billDelay)
+		if b.Wake != nil {
+			b.Wake()
+		}
+	}
+	if bill.HasAlarm(delta) && time.Until(b.dueAt) > alarmDelay {
+		b.dueAt = time.Now().Add(alarmDelay)
 		if b.Wake != nil {
 			b.Wake()
 		}

@@ -19,7 +19,7 @@ func TestPermitsOfTasksAreBilledAndSettled(t *testing.T) {
 		`{"release": 1}`: {Permits: 1, StatedTokens: 10},
 		`{"report": {"permit": 1, "used": {"tokens": 4}}}`: {Permits: 1, StatedTokens: 4},
 		`{"report": {"permit": 1, "status": 429}}`:         {Permits: 1},
-		`{"report": {"permit": 1, "unused": true}}`:        nil,
+		`{"report": {"permit": 1, "unused": true}}`:        {},
 	} {
 		t.Run(line, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -58,4 +58,18 @@ func TestPermitsOfTasksAreBilledAndSettled(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAlarmsAreReportedAtOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		wakes := 0
+		bills := &Bills{Wake: func() { wakes++ }}
+		bills.add(7, "llm", &volleyv1.Bill{Requests: 1})
+		bills.add(7, "llm", &volleyv1.Bill{NoCredit: 1})
+		bills.add(7, "llm", &volleyv1.Bill{NoCredit: 1})
+		if at, _ := bills.DueAt(); time.Until(at) != alarmDelay || wakes != 2 {
+			t.Errorf("due in %s after %d wakes", time.Until(at), wakes)
+		}
+	})
 }

@@ -26,6 +26,8 @@ const (
 	nanosPerMillionth = 1000
 	// defaultAnswerTokens is the assumed size of an answer until one has been measured.
 	defaultAnswerTokens = 1000
+	// maxEndpointBytes bounds Bill.not_understood_endpoint.
+	maxEndpointBytes = 64
 )
 
 // requestCost is the estimated cost of a request before it is sent.
@@ -40,6 +42,8 @@ type requestCost struct {
 	estimate tokenmeter.Usage
 	settings *volleyv1.Limit // nil: not known
 	sizeKey  string          // in answerSizes
+	// paidEndpoint is the end of the path of a POST that may buy something; empty: it is no such POST.
+	paidEndpoint string
 	// keepsMaximum is set once answers were measured, and are within what the request allows.
 	keepsMaximum bool
 	risk         *volleyv1.CostRisk // nil: it has no body, or has stated its cost
@@ -226,8 +230,20 @@ func (c *requestCost) billFor(o outcome) *volleyv1.Bill {
 		bill.CostNanos = min(findCost(c.stated, moneyDimension).GetAmount(), tokenmeter.MaxNanos/nanosPerMillionth) * nanosPerMillionth
 	case c.lacksPriceFor(u, price):
 		bill.Unpriced = 1
+	case c.isNotUnderstood(o, price):
+		bill.NotUnderstood = 1
+		bill.NotUnderstoodEndpoint = c.paidEndpoint
 	}
 	return bill
+}
+
+// isNotUnderstood reports whether a successful request may have bought tokens that its bill lacks. price may be nil.
+func (c *requestCost) isNotUnderstood(o outcome, price *volleyv1.Price) bool {
+	isAccountedFor := o.usage.Total() > 0 || c.named || price.GetRequest() > 0
+	if c.paidEndpoint == "" || isAccountedFor || c.request.IsAtModelEndpoint { // there, no usage means an error
+		return false
+	}
+	return slices.ContainsFunc(c.settings.GetPrices(), func(p *volleyv1.Price) bool { return p.GetInput()+p.GetOutput() > 0 })
 }
 
 // lacksPriceFor reports whether a model has done work that price, which may be nil, does not cover.

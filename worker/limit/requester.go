@@ -20,6 +20,8 @@ type Requester struct {
 	Priority int32
 	Waits    *Waits          // nil: it is not a task
 	Answers  *answers.Keeper // nil: each request is sent
+	// StopsWithoutCredit is set if the job's rules make finding.NoCredit an error.
+	StopsWithoutCredit bool
 }
 
 var errNoLimits = &RefusedError{Reason: "this worker has no limits"}
@@ -33,6 +35,9 @@ func (q Requester) takePermit(ctx context.Context, r Request) (Permit, error) {
 		return nil, errNoLimits
 	}
 	r.Job, r.Priority = q.Job, q.Priority
+	for _, use := range r.Limits {
+		q.addToBill(use.GetName(), nil) // so the coordinator knows that the limit is not bypassed, long before the answer
+	}
 	defer q.Waits.noteRequest(r)()
 	p, err := q.Taker.Take(ctx, r)
 	if held, ok := p.(*Reservation); ok {

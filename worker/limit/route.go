@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/text"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/internal/answers"
 	"github.com/volley-batch/volley/worker/internal/tokenmeter"
@@ -159,6 +160,14 @@ func (r *route) sendWithRetries(req *http.Request, b *requestBody, call *answers
 	}
 	for try := 1; ; try++ {
 		resp, err := r.sendOnce(req, b, cost, call)
+		lacksCredit := r.billLackOfCredit(resp, cost)
+		if lacksCredit && r.requester.StopsWithoutCredit {
+			if err = r.awaitStop(req.Context(), resp, call); err != nil || !b.canResend() {
+				return nil, cmp.Or(err, errNoCredit)
+			}
+			try--
+			continue
+		}
 		again, pause := r.reportResponse(req, resp, err)
 		if !again || !b.canResend() || try == cmp.Or(r.tries, maxTries) || req.Context().Err() != nil {
 			return resp, err
@@ -176,6 +185,25 @@ func (r *route) sendWithRetries(req *http.Request, b *requestBody, call *answers
 			return nil, err
 		}
 	}
+}
+
+// billLackOfCredit reports whether a response, which may be nil, says that the account has no credit, and bills that.
+func (r *route) billLackOfCredit(resp *http.Response, cost *requestCost) bool {
+	isOfAPI := resp != nil && r.limit != "" && r.key == ""
+	if !isOfAPI || !saysNoCredit(resp, cost.request.MayAskModel || cost.hasPrices()) {
+		return false
+	}
+	r.requester.addToBill(r.limit, &volleyv1.Bill{NoCredit: 1})
+	return true
+}
+
+var errNoCredit = errors.New("the server says that the account has no credit")
+
+// awaitStop keeps a refusal from the program, whose record would fail, while the coordinator stops the job.
+func (r *route) awaitStop(ctx context.Context, refusal *http.Response, call *answers.Call) error {
+	discardBody(refusal.Body)
+	call.EndTry()
+	return r.sleep(ctx, creditRetryPause)
 }
 
 // backoffAfter returns the pause after a try, counted from 1, if the upstream has named none.
@@ -293,6 +321,9 @@ func (r *route) costOf(req *http.Request, b *requestBody) (*requestCost, error) 
 	if c.hasBody && !c.isLookup {
 		// Its Content-Type does not matter: curl -d says that it is a form.
 		c.estimateTokens(tokenmeter.ParseRequest(req.URL.Path, b.buffered), &r.proxy.answerSizes)
+		if req.Method == http.MethodPost && !tokenmeter.IsFreePost(req.URL.Path) {
+			c.paidEndpoint = text.Clip(path.Base(req.URL.Path), maxEndpointBytes)
+		}
 	}
 	c.addDerivedCosts()
 	return c, nil

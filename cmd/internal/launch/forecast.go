@@ -75,14 +75,15 @@ func workToRun(spec *volleyv1.JobSpec, plan *Plan) (tasks, units uint64) {
 	return tasks, tasks
 }
 
-// findBilledJob returns the newest job of a name that has finished work under a limit, or nil.
+// findBilledJob returns the newest job of a name that has finished work under a limit and measured its cost, or nil.
 func findBilledJob(ctx context.Context, c *client.Client, name string) (*volleyv1.Job, error) {
 	seen := 0
 	for j, err := range c.List(ctx, &volleyv1.ListJobsRequest{Name: name, PageSize: maxSampledJobs}) {
 		if err != nil {
 			return nil, err
 		}
-		if tried, _ := bill.CountWork(j); tried > 0 && bill.Requests(j.GetBill().GetTotal()) > 0 {
+		used := j.GetBill().GetTotal()
+		if tried, _ := bill.CountWork(j); tried > 0 && bill.Requests(used) > 0 && bill.IsMeasured(used) {
 			return j, nil
 		}
 		seen++

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -19,8 +21,9 @@ func BillLines(b *volleyv1.JobBill) (lines []string) {
 			total += "; budget " + bill.BudgetText(b.GetBudget())
 		}
 		lines = append(lines, total)
-		if len(b.GetLimits()) > 1 {
-			for _, l := range b.GetLimits() {
+		isBlank := func(l *volleyv1.LimitBill) bool { return proto.Size(l.GetBill()) == 0 }
+		if used := slices.DeleteFunc(slices.Clone(b.GetLimits()), isBlank); len(used) > 1 {
+			for _, l := range used {
 				lines = append(lines, "bill of "+render.Clean(l.GetLimit())+": "+bill.DetailedText(l.GetBill()))
 			}
 		}
@@ -37,6 +40,9 @@ func BudgetStopLines(j *volleyv1.Job, startsOver bool) []string {
 	if !j.GetBill().GetStoppedAtBudget() || j.GetStoppedAt() == 0 {
 		return nil
 	}
+	if bill.IsAlarmStopReason(j.GetStatusReason()) {
+		return []string{render.Clean(j.GetStatusReason()), adviseAfterAlarm(j, startsOver)}
+	}
 	tried, _ := bill.CountWork(j)
 	remedy := "what is done stays done: run it again to continue with a fresh budget, or raise `budget`"
 	switch {
@@ -46,6 +52,13 @@ func BudgetStopLines(j *volleyv1.Job, startsOver bool) []string {
 		remedy = "what is done stays done: `volley rerun " + j.GetId() + " && volley wait " + j.GetId() + "` continues with a fresh budget"
 	}
 	return []string{render.Clean(j.GetStatusReason()), remedy}
+}
+
+func adviseAfterAlarm(j *volleyv1.Job, startsOver bool) string {
+	if startsOver && j.GetFlowId() == "" {
+		return "what is done stays done: `volley rerun " + j.GetId() + " && volley wait " + j.GetId() + "` continues"
+	}
+	return "what is done stays done: run it again to continue"
 }
 
 // withoutBudgetStops takes the tasks that a budget has stopped out of a job's failures, and counts them.

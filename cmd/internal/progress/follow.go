@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/job/loginenv"
 	"github.com/volley-batch/volley/internal/job/rankerrors"
 	"github.com/volley-batch/volley/internal/text/failure"
@@ -101,6 +102,7 @@ type Follower struct {
 	rulesByJob map[string]*volleyv1.WarningRules
 	// shownVariables are those of logins that a warning has named.
 	shownVariables []string
+	shownAlarms    []string
 	// steps know why the steps of a flow wait, by the ids of their jobs.
 	steps map[string]*Follower
 }
@@ -148,6 +150,7 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 			job = e.job
 			warnings = f.Warnings
 			f.showTaskWarnings(ctx, job)
+			f.showAlarms(ctx, job)
 			f.Stopping = f.Stopping || (job.GetBill().GetStoppedAtBudget() && job.GetCancelled()) // else a flow cleans up
 			if f.StopWhen != nil && !client.Terminal(job.State) && f.StopWhen(job) {
 				f.fetchDetails(ctx, job, time.Now(), true)
@@ -281,6 +284,18 @@ func (f *Follower) showTaskWarnings(ctx context.Context, job *volleyv1.Job) {
 			w = loginenv.WarnOfDropped(names)
 		}
 		f.showWarnings(ctx, job, w)
+	}
+}
+
+// showAlarms prints each alarm of a running job's bill once, although its count grows. An error stops the job, which says why.
+func (f *Follower) showAlarms(ctx context.Context, job *volleyv1.Job) {
+	for _, w := range job.GetWarnings() {
+		key := w.GetKind() + " " + w.GetSubject()
+		isNews := bill.IsAlarm(w) && !finding.IsError(w) && !slices.Contains(f.shownAlarms, key)
+		if isNews && !client.Terminal(job.GetState()) {
+			f.shownAlarms = append(f.shownAlarms, key)
+			f.showWarnings(ctx, job, w)
+		}
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/job/query"
 	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text/failure"
@@ -302,6 +303,9 @@ func WarningLines(r Report) string {
 	r.Warnings = slices.DeleteFunc(slices.Clone(r.Warnings), func(f *volleyv1.Finding) bool {
 		return finding.RecordsSkipped.Is(f) && f.GetTasks() > 0 && len(r.FailedRecords) > 0
 	})
+	if BudgetStopLines(r.Job, r.StartsOver) != nil && r.Job.GetCompanionError() == "" { // those lines tell it
+		r.Warnings = slices.DeleteFunc(r.Warnings, func(f *volleyv1.Finding) bool { return r.Job.GetStatusReason() == bill.AlarmStopReason(f) })
+	}
 	var listed []*volleyv1.Finding
 	counts := map[string]int{}
 	for _, f := range r.Warnings {

@@ -10,6 +10,7 @@ import (
 	"github.com/charmbracelet/x/ansi"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	"github.com/volley-batch/volley/internal/text/render"
@@ -80,6 +81,10 @@ func wasToldLast(r Report, recordError string) bool {
 // stepReason is what the row of a failed step says of its cause. isTold: its cause stands above the table.
 func stepReason(s *volleyv1.StepStatus, isTold bool) string {
 	switch {
+	case bill.IsAlarmStopReason(s.GetJob().GetStatusReason()) && isTold:
+		return "stopped"
+	case bill.IsAlarmStopReason(s.GetJob().GetStatusReason()):
+		return s.GetReason()
 	case s.GetJob().GetBill().GetStoppedAtBudget() && s.GetJob().GetBill().GetBudget() == nil:
 		return "stopped at the flow's budget"
 	case s.GetFailure() == nil, s.GetJob().GetCancelled(): // maxFailures has stopped it, which only the reason says

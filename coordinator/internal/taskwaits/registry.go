@@ -56,13 +56,15 @@ type Registry struct {
 	onChange func()
 
 	warnings map[uint32][]*volleyv1.TaskWarning
+	// jobWarnings are the coordinator's own, by job.
+	jobWarnings map[uint64]*volleyv1.Finding
 }
 
 // New returns a registry in which nothing waits.
 func New() *Registry {
 	return &Registry{
 		tasks: map[uint32]map[uint64][]*volleyv1.TaskWait{}, disks: map[uint32]*volleyv1.Wait{}, onChange: func() {},
-		warnings: map[uint32][]*volleyv1.TaskWarning{},
+		warnings: map[uint32][]*volleyv1.TaskWarning{}, jobWarnings: map[uint64]*volleyv1.Finding{},
 	}
 }
 
@@ -108,12 +110,27 @@ func (r *Registry) SetWarnings(worker uint32, list []*volleyv1.TaskWarning) {
 	r.update(func() bool { return setOrDelete(r.warnings, worker, list, len(list) > 0) })
 }
 
+// SetJobWarning replaces what the coordinator itself has found of a running job; nil: nothing.
+func (r *Registry) SetJobWarning(job uint64, f *volleyv1.Finding) {
+	r.update(func() bool {
+		hasChanged := !proto.Equal(r.jobWarnings[job], f)
+		delete(r.jobWarnings, job)
+		if f != nil {
+			r.jobWarnings[job] = f
+		}
+		return hasChanged
+	})
+}
+
 // WarningsOf returns Job.task_warnings. Only workers that hold tasks of the job are heard.
 func (r *Registry) WarningsOf(st *state.State, j *state.Job) (list []*volleyv1.TaskWarning) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if f := r.jobWarnings[j.ID]; f != nil {
+		list = append(list, &volleyv1.TaskWarning{Job: j.ID, Text: finding.Sentence(f), Finding: f})
+	}
 	if len(r.warnings) == 0 {
-		return nil
+		return list
 	}
 	for _, l := range leasesOf(st, j, nil) {
 		for _, w := range r.warnings[l.Worker] {

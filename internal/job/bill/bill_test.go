@@ -103,3 +103,21 @@ func TestEachIncidentIsToldOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestNoForecastIsMadeFromGuesses(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		sample *volleyv1.Bill
+		want   bool
+	}{
+		{&volleyv1.Bill{Requests: 100, CostNanos: 1, Estimated: 5}, true},
+		{&volleyv1.Bill{Requests: 100, CostNanos: 1, Estimated: 100}, false},
+		{&volleyv1.Bill{Requests: 100, CostNanos: 1, Unpriced: 3, NotUnderstood: 3}, false},
+		{&volleyv1.Bill{Requests: 100, CostNanos: 1, NoCredit: 10}, true},
+		{&volleyv1.Bill{Requests: 100, NoCredit: 100}, false},
+	} {
+		if got := Extrapolate(tt.sample, 10, 10); (got != nil) != tt.want {
+			t.Errorf("from %v the forecast is %v", tt.sample, got)
+		}
+	}
+}

@@ -20,7 +20,7 @@ func StopReason(bound, needed *volleyv1.Budget) string {
 	return reason
 }
 
-// IsStopReason reports whether a status reason is from StopReason.
+// IsStopReason reports whether a status reason is from StopReason or AlarmStopReason.
 func IsStopReason(reason string) bool { return why.IsStoppedAtBudget(reason) }
 
 // HasKeptFromStarting reports whether the stop of its flow has ended a step before its start. Users are told that it

@@ -9,5 +9,9 @@
 // The bill says what was used. A budget must also count what is under way, so the permit authority keeps it: see
 // coordinator/permit.
 //
+// An alarm is a finding that must not wait for the end of its job (alarms.go). Workers report one at once, commands show it
+// while the job runs, and the coordinator stops a job whose rules make it an error (spendingGuard in coordinator/dispatch).
+// A limit is on a bill from the first request for its permit, so a bill may have a limit whose counters are all 0.
+//
 // All functions are pure, accept nil for a bill, and change no argument unless they say so.
 package bill

@@ -22,13 +22,23 @@ func CountWork(j *volleyv1.Job) (tried, left uint64) {
 	return ended - j.GetCounts().GetSkipped(), j.GetSize() - min(j.GetSize(), ended)
 }
 
+// maxUnmeasuredShare is the part of its requests whose cost a bill may have guessed or left out, and still be a sample.
+const maxUnmeasuredShare = 0.05
+
+// IsMeasured reports whether a bill knows what nearly all of its requests have cost.
+func IsMeasured(b *volleyv1.Bill) bool {
+	unmeasured := float64(b.GetEstimated()) + float64(b.GetUnpriced()) + float64(b.GetNotUnderstood())
+	wasOnlyRefused := b.GetNoCredit() > 0 && !IsPaid(b)
+	return unmeasured <= maxUnmeasuredShare*float64(b.GetRequests()) && !wasOnlyRefused
+}
+
 // Extrapolate returns what left records will use, given the sample that tried ones have used. It is nil if the sample
-// says nothing.
+// says nothing, or is not measured.
 //
 // Replayed answers count at the price of the others. They are usually those of the first records, up to where an
 // earlier run has come, so their saving does not go on.
 func Extrapolate(sample *volleyv1.Bill, tried, left uint64) *volleyv1.Bill {
-	if tried == 0 || Requests(sample) == 0 {
+	if tried == 0 || Requests(sample) == 0 || !IsMeasured(sample) {
 		return nil
 	}
 	factor := float64(left) / float64(tried)

@@ -59,6 +59,7 @@ var incidents = []struct {
 // Warnings returns a finding for each kind of incident under each limit.
 func Warnings(limits []*volleyv1.LimitBill) (found []*volleyv1.Finding) {
 	for _, l := range limits {
+		found = append(found, listAlarms(l)...)
 		for _, incident := range incidents {
 			if n := incident.count(l.GetBill()); n > 0 {
 				text := fmt.Sprintf(incident.format, render.Plural(n, incident.noun), l.GetLimit())

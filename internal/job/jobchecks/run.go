@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/internal/text/finding"
-	"github.com/volley-batch/volley/internal/text/finding/legacy"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -34,17 +33,5 @@ func Run(ctx context.Context, tasks Tasks, job *volleyv1.Job, spec *volleyv1.Job
 		return nil
 	}
 	s := subject{tasks: tasks, job: job, spec: spec, explanation: explanation}
-	return finding.ApplyRules(spec.GetWarningRules(), slices.Concat(checkCheckpoints(ctx, s), checkMetric(ctx, s), checkBudget(s)))
-}
-
-// checkBudget adds a likely cause to the warnings of a job whose budget has seen no request.
-func checkBudget(s subject) []*volleyv1.Finding {
-	b := s.job.GetBill()
-	isUnused := b.GetBudget() != nil && !b.GetStoppedAtBudget() && len(b.GetLimits()) == 0
-	shown := legacy.WarningsOfJob(s.job, s.explanation)
-	isWarnedOf := finding.BudgetUnused.IsIn(shown) || finding.ProxyUnused.IsIn(shown)
-	if !isUnused || !isWarnedOf {
-		return nil
-	}
-	return finding.Append(nil, finding.NestedJobBudget.New("", "a job that a task submits, as with volley.map, has its own bill and needs its own budget"))
+	return finding.ApplyRules(spec.GetWarningRules(), slices.Concat(checkCheckpoints(ctx, s), checkMetric(ctx, s)))
 }

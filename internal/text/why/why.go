@@ -50,8 +50,13 @@ func IsRevoked(detail string) bool { return strings.HasPrefix(detail, Revoked) }
 // StoppedAtBudget begins the status reason of a job that its budget has stopped.
 const StoppedAtBudget = "Stopped at the run's budget of "
 
-// IsStoppedAtBudget reports whether a status reason begins with StoppedAtBudget.
-func IsStoppedAtBudget(status string) bool { return strings.HasPrefix(status, StoppedAtBudget) }
+// StoppedAtAlarm begins that of a job that was stopped in the same way, for a warning about its spending.
+const StoppedAtAlarm = "Stopped the run because "
+
+// IsStoppedAtBudget reports whether a status reason begins with StoppedAtBudget or StoppedAtAlarm.
+func IsStoppedAtBudget(status string) bool {
+	return strings.HasPrefix(status, StoppedAtBudget) || strings.HasPrefix(status, StoppedAtAlarm)
+}
 
 // Plain is a status reason in plain words.
 func Plain(status string) string {

@@ -178,17 +178,17 @@ class Job:
     def _make_error(self, message: str = "") -> JobFailed:
         """Return the exception for the failed job. Unless it is given, its message begins with the error."""
         failure = None
-        budget_stop = ""
+        budget_stop = ""  # also a stop at a warning about its spending
         findings = self._log.list_shown()
         verdict = f"job {self.id} ({self.name}) has failed"
-        if self._log.list_errors() and not self._last_seen().failed:
-            message = message or "\n".join([*map(str, self._log.list_errors()), verdict])
         with contextlib.suppress(VolleyError):  # the job has failed even if nobody can say why
+            budget_stop = "" if message else _read_budget_stop(self.id, self._cwd)
+        if not budget_stop and self._log.list_errors() and not self._last_seen().failed:
+            message = message or "\n".join([*map(str, self._log.list_errors()), verdict])
+        with contextlib.suppress(VolleyError):
             failure = json.loads(call("why", self.id, "--output=json", cwd=self._cwd)).get("failure")
             if failure and not message:
                 message = f"{self._tell_failure()}\n{verdict}"
-            if not message:
-                budget_stop = _read_budget_stop(self.id, self._cwd)
             findings = self.warnings
         summary = self._follower.unprinted_output() if self._follower else ""
         error = JobFailed(message or _put_line_first(budget_stop, f"{verdict}\n{summary or self.why()}").rstrip())

@@ -65,6 +65,16 @@ func IsLookup(method, path string) bool {
 	return hasSegment(path, "responses", "completions", "interactions", "messages", "batches", "threads", "runs", "files", "operations", "generation")
 }
 
+// IsFreePost reports whether a POST to a path of a provider of models is known to buy no tokens: it signs in, or stores
+// or manages something. See IsLookup too.
+func IsFreePost(path string) bool {
+	isAnywhereBelow := hasSegment(path, "files", "upload", "uploads", "oauth", "oauth2", "auth", "vector_stores", "conversations", "assistants")
+	isForThread := hasSegment(path, "threads") && !hasSegment(path, "runs")
+	return isAnywhereBelow || isForThread || endsWithAny([]byte(strings.TrimSuffix(path, "/")),
+		"/token", "/tokens", "/login", ":generateAccessToken", "/cancel", ":cancel", ":fetchPredictOperation", "/moderations",
+		"/api/show", "/api/pull", "/api/create", "/api/copy")
+}
+
 func hasSegment(path string, names ...string) bool {
 	return slices.ContainsFunc(strings.Split(path, "/"), func(segment string) bool { return slices.Contains(names, segment) })
 }
