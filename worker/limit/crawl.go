@@ -79,6 +79,9 @@ func (c *crawler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	r.cookies.basePath, r.cookies.sessions, r.cookies.own = "/"+basePath, sessions, c.cookies.admitOwnCookies(ownCookies, page, bare)
 	r.completeProxy(&httputil.ReverseProxy{
 		Rewrite: func(pr *httputil.ProxyRequest) {
+			pr.Out = withSignature(pr.Out, pr.In)
+			signatureOf(pr.Out).forgetLocalParts(c.base)
+			signatureOf(pr.Out).limitCredentials(r.cookies.own)
 			pr.Out.URL, pr.Out.Host = page, ""
 			h := pr.Out.Header
 			h.Set("User-Agent", agent)

@@ -29,12 +29,7 @@ const (
 // decompress undoes the encodings of Content-Encoding, which servers use even when not asked to. A
 // body that then begins like a gzip file is decompressed as well.
 func decompress(body io.Reader, encodings []string) (io.Reader, error) {
-	var names []string
-	for name := range strings.SplitSeq(strings.ToLower(strings.Join(encodings, ",")), ",") {
-		if name = strings.TrimSpace(name); name != "" && name != "identity" {
-			names = append(names, name)
-		}
-	}
+	names := splitEncodings(encodings)
 	if len(names) > maxEncodings {
 		return nil, fmt.Errorf("it was compressed %d times", len(names))
 	}
@@ -50,6 +45,18 @@ func decompress(body io.Reader, encodings []string) (io.Reader, error) {
 	}
 	return r, nil
 }
+
+func splitEncodings(encodings []string) (names []string) {
+	for name := range strings.SplitSeq(strings.ToLower(strings.Join(encodings, ",")), ",") {
+		if name = strings.TrimSpace(name); name != "" && name != "identity" {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// knownEncodings are those of decompressOnce.
+var knownEncodings = []string{"gzip", "x-gzip", "deflate", "br", "zstd"}
 
 func decompressOnce(body io.Reader, name string) (io.Reader, error) {
 	r := bufio.NewReader(body)
@@ -87,4 +94,43 @@ func decompressBytes(h http.Header, body []byte, maxBytes int64) ([]byte, error)
 		return nil, err
 	}
 	return io.ReadAll(io.LimitReader(plain, maxBytes))
+}
+
+// decompressResponse undoes the Content-Encoding of a response as its body is read, so a stream goes on. It leaves
+// alone what it cannot undo.
+func decompressResponse(resp *http.Response) {
+	names := splitEncodings(resp.Header.Values("Content-Encoding"))
+	isUnknown := func(name string) bool { return !slices.Contains(knownEncodings, name) }
+	isPossible := len(names) <= maxEncodings && !slices.ContainsFunc(names, isUnknown) && resp.StatusCode != http.StatusPartialContent
+	if len(names) == 0 || !isPossible {
+		return
+	}
+	resp.Body = &decompressedBody{ReadCloser: resp.Body, encodings: names}
+	resp.ContentLength = -1
+	dropHeadersOfBytes(resp.Header)
+}
+
+// dropHeadersOfBytes removes what describes the bytes of a body that was changed.
+func dropHeadersOfBytes(h http.Header) {
+	for _, name := range []string{"Content-Length", "Content-Encoding", "Content-Md5", "Content-Digest", "X-Amz-Crc32"} {
+		h.Del(name)
+	}
+}
+
+// decompressedBody waits for no byte before its first Read. Like the bodies of net/http, it keeps its error.
+type decompressedBody struct {
+	io.ReadCloser
+	encodings []string
+	plain     io.Reader
+	err       error
+}
+
+func (b *decompressedBody) Read(p []byte) (n int, err error) {
+	if b.plain == nil && b.err == nil {
+		b.plain, b.err = decompress(b.ReadCloser, b.encodings)
+	}
+	if b.err == nil {
+		n, b.err = b.plain.Read(p)
+	}
+	return n, b.err
 }

@@ -71,6 +71,15 @@
 // have done the work. A background response only acknowledges its request, so it counts with its estimate. A call that only
 // counts tokens, or fetches an earlier answer, uses no tokens. The dimension "cost" rounds each request up to a millionth.
 //
+// # Signed requests
+//
+// A request that lists its signed headers, as with AWS's SigV4, is handled like any other. Right before each try those
+// headers and the escapes of its path are put back (signature.go), so the key of its kept answer does not depend on them.
+// If its answer then comes compressed, it is decompressed at once, for the meter, the cache and the client alike. A
+// signed header of the connection, which HTTP/2 lacks, costs a connection for each request. A signature that is made
+// for a base URL or a crawl prefix cannot hold, since it covers the proxy's own address. Nor is one renewed that expires
+// while its request waits for a permit.
+//
 // # Crawls
 //
 // The rules of robots.txt are matched against the request's user agent, so a program that sets its own may get other rules.

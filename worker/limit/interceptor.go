@@ -81,6 +81,7 @@ func (x *interceptor) serveRequest(w http.ResponseWriter, req *http.Request) {
 
 // keepRequest puts back what a reverse proxy removes to protect its own servers.
 func keepRequest(pr *httputil.ProxyRequest) {
+	pr.Out = withSignature(pr.Out, pr.In)
 	pr.Out.URL.RawQuery = pr.In.URL.RawQuery
 	for _, name := range []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto"} {
 		if values, ok := pr.In.Header[name]; ok {

@@ -80,9 +80,7 @@ func rewriteBodyLinks(resp *http.Response, rewrite linkRewriter) {
 	if page := rewritePage(plain, rewrite); page != nil {
 		body.seen = nil
 		resp.Body, resp.ContentLength = readCloser{io.MultiReader(page, plain), resp.Body}, -1
-		for _, name := range []string{"Content-Length", "Content-Encoding", "Content-Md5", "Content-Digest"} {
-			resp.Header.Del(name)
-		}
+		dropHeadersOfBytes(resp.Header)
 	}
 }
 

@@ -319,7 +319,7 @@ func (p *Proxy) serveForward(w http.ResponseWriter, req *http.Request, t *proxie
 	}
 	h := r.completeProxy(&httputil.ReverseProxy{Rewrite: keepRequest})
 	if i < 0 {
-		h.Transport = t.egress.transport
+		h.Transport = signedTransport{t.egress.transport}
 	}
 	h.ServeHTTP(w, req)
 }

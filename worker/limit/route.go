@@ -52,7 +52,10 @@ func (r *route) completeProxy(h *httputil.ReverseProxy) *httputil.ReverseProxy {
 
 // rewrite directs a request to the upstream.
 func (r *route) rewrite(pr *httputil.ProxyRequest) {
+	pr.Out = withSignature(pr.Out, pr.In)
+	signatureOf(pr.Out).forgetLocalParts(r.base)
 	u := pr.Out.URL
+	u.RawQuery = pr.In.URL.RawQuery // the reverse proxy drops parameters with a semicolon or a stray %
 	_, prefix, _ := strings.Cut(strings.TrimPrefix(r.base, "http://"), "/")
 	prefix = "/" + prefix
 	for strings.HasPrefix(u.Path, prefix) { // twice if the client appends the path of a link to its base URL
@@ -287,7 +290,7 @@ func (r *route) sendOnce(req *http.Request, b *requestBody, cost *requestCost, c
 	if !isIdempotent(req) {
 		r.requester.Waits.noteWrite()
 	}
-	resp, err := cmp.Or(r.transport, r.proxy.transport).RoundTrip(out)
+	resp, err := signedTransport{cmp.Or(r.transport, r.proxy.transport)}.RoundTrip(out)
 	if err != nil {
 		if cause := context.Cause(c.ctx); c.err == nil && errors.Is(cause, errSlotLost) {
 			c.err = cause
