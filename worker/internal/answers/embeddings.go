@@ -18,11 +18,12 @@ import (
 // embeddingForm names the list of inputs in a request, and that of their vectors in its answer.
 type embeddingForm struct{ pathEnd, inputs, vectors string }
 
-// embeddingForms are those of OpenAI, Ollama and Gemini.
+// embeddingForms are those of OpenAI, Ollama, Gemini and Vertex.
 var embeddingForms = []embeddingForm{
 	{"/embeddings", "input", "data"},
 	{"/embed", "input", "embeddings"},
 	{":batchEmbedContents", "requests", "embeddings"},
+	{":predict", "instances", "predictions"},
 }
 
 type jsonObject = map[string]json.RawMessage

@@ -38,6 +38,8 @@ func TestAnswer(t *testing.T) {
 			`{"type": "response.completed", "response": {"usage": {"input_tokens": 6, "input_tokens_details": {"cached_tokens": 2, "cache_write_tokens": 3}, "output_tokens": 4}}}`)},
 		{name: "responses repeat their text", want: Usage{7, 0, 0, 1}, isEstimated: true, body: events(`{"delta": "a"}`, `{"text": "a"}`, `{"response": {"output": [{"content": [{"text": "a"}]}]}}`)},
 		{name: "embeddings", want: Usage{Input: 5}, body: `{"data": [{"embedding": [0.1, -2e-3]}], "usage": {"prompt_tokens": 5, "total_tokens": 5}}`},
+		{name: "Vertex's embeddings", want: Usage{Input: 11}, body: `{"predictions": [{"embeddings": {"statistics": {"token_count": 5}, "values": [0.1]}},
+			{"embeddings": {"statistics": {"tokenCount": 6.0}}}], "metadata": {"billableCharacterCount": 40}}`},
 		{name: "long message", want: Usage{1, 2, 3, 900}, isOver: true, body: message + events(`{"usage": {"output_tokens": 900}}`, `{"type": "message_stop"}`)},
 		{name: "message cut off", want: Usage{1, 2, 3, 1000}, isEstimated: true, body: message},
 		{name: "compaction", want: Usage{11, 0, 0, 22}, body: `{"usage": {"input_tokens": 1, "output_tokens": 2, "iterations": [{"input_tokens": 10, "output_tokens": 20}, {"input_tokens": 1, "output_tokens": 2}]}}`},

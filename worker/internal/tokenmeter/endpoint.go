@@ -11,6 +11,8 @@ import (
 // endpoint is a kind of path at which models answer.
 type endpoint struct {
 	endings []string
+	// modelPart is in the name of the model, if other kinds of models have the same endings.
+	modelPart string
 	// prompts are members of which the body must have one; nil: any body will do.
 	prompts []string
 	// isModelOptional is set if no other kind of API has such a path. Otherwise path or body must name a model.
@@ -25,11 +27,14 @@ var endpoints = []endpoint{
 	{endings: []string{"/chat/completions"}, isModelOptional: true},
 	{endings: []string{"/completions", "/completion"}, prompts: []string{"prompt"}, isModelOptional: true},
 	{endings: []string{"/responses", "/responses/compact", "/interactions"}, prompts: []string{"input", "prompt", "previous_response_id"}},
-	{endings: []string{"/messages", "/chat", ":rawPredict", ":streamRawPredict"}, prompts: []string{"messages"}},
+	{endings: []string{"/messages", "/chat"}, prompts: []string{"messages"}},
+	{endings: []string{":rawPredict", ":streamRawPredict"}, prompts: []string{"messages", "prompt"}},
 	{endings: []string{"/generate", "/complete"}, prompts: []string{"prompt"}},
 	{endings: []string{":generateContent", ":streamGenerateContent"}, isModelOptional: true},
 	{endings: []string{"/converse", "/converse-stream", "/invoke", "/invoke-with-response-stream"}, prompts: []string{"messages", "message", "prompt", "input_text", "texts"}},
 	{endings: []string{":embedContent", ":batchEmbedContents"}, hasNoOutput: true},
+	{endings: []string{":predict"}, modelPart: "embedding", prompts: []string{"instances"}, hasNoOutput: true},
+	{endings: []string{":predict"}, modelPart: "imagen", isMedia: true},
 	{endings: []string{"/embeddings", "/embed", "/moderations"}, prompts: []string{"input", "inputs", "texts", "images", "prompt"}, hasNoOutput: true},
 	{endings: []string{"/audio/transcriptions", "/audio/translations", "/audio/speech", "/images/generations", "/images/edits"}, isMedia: true},
 	{endings: []string{"/rerank"}, prompts: []string{"query"}, isModelOptional: true, hasNoOutput: true},
@@ -38,7 +43,7 @@ var endpoints = []endpoint{
 // findEndpoint returns nil if no model answers at the path.
 func findEndpoint(path string) *endpoint {
 	for i, e := range endpoints {
-		if endsWithAny([]byte(strings.TrimSuffix(path, "/")), e.endings...) {
+		if endsWithAny([]byte(strings.TrimSuffix(path, "/")), e.endings...) && strings.Contains(modelInPath(path), e.modelPart) {
 			return &endpoints[i]
 		}
 	}

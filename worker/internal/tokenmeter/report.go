@@ -26,7 +26,7 @@ type report struct {
 	// toolResults and thoughts are Gemini's, which counts them in neither prompt nor output.
 	toolResults, thoughts uint64
 	output, total         uint64
-	// iterations sums up Anthropic's list in the current document. Only that includes the compaction of a context.
+	// iterations sums up a list of counts in the current document. For Anthropic, only that includes the compaction of a context.
 	iterations Usage
 }
 
@@ -40,6 +40,8 @@ func countName(path []byte) []byte {
 	switch string(path) {
 	case ".prompt_eval_count", ".prompt_eval_cached_count", ".eval_count", ".prompt_token_count", ".generation_token_count", ".input_text_token_count":
 		return path[1:] // Ollama, and Bedrock's invoke
+	case ".predictions.embeddings.statistics.token_count":
+		return []byte("iterations.input_tokens") // Vertex has a count for each text
 	}
 	return nil
 }

@@ -131,7 +131,7 @@ func (p *requestParser) beginMember(name string) {
 		p.counter = &p.plainCharacters
 	case "tools", "functions", "tool_config", "response_format", "output_config", "system_instruction", "suffix", "text", "images":
 		p.counter = &p.otherCharacters
-	case "content", "message", "chat_history", "requests", "inputs", "input_text", "texts", "query", "documents":
+	case "content", "message", "chat_history", "requests", "instances", "inputs", "input_text", "texts", "query", "documents":
 		p.counter = nil
 		if p.endpoint != nil { // other APIs have such members too
 			p.counter = &p.otherCharacters
@@ -198,6 +198,6 @@ func isFile(path []byte, value *text) bool {
 	return bytes.HasPrefix(value.head, []byte("data:")) || endsWithAny(path,
 		".image_url", ".image_url.url", ".input_audio.data", ".file_data", ".file_id", ".file_url", // OpenAI
 		".source.data", ".source.url", // Anthropic
-		".inline_data.data", ".file_uri", // Gemini
+		".inline_data.data", ".file_uri", ".bytes_base64_encoded", ".gcs_uri", // Gemini and Vertex
 		".source.bytes", ".images", ".image") // Bedrock, Ollama and others
 }

@@ -27,6 +27,11 @@ func TestIsModelCall(t *testing.T) {
 		`/model/a.b-v1:0/invoke {"inputText": "a"}`:                                             true,
 		`/model/a.b-v1:0/invoke {"message": "a"}`:                                               true,
 		`/api/generate {"model": "m", "prompt": "a"}`:                                           true,
+		`/v1/publishers/google/models/text-embedding-005:predict {"instances": []}`:             true,
+		`/v1/publishers/google/models/imagen-4:predict {"instances": []}`:                       true,
+		`/v1/publishers/mistralai/models/codestral:rawPredict {"prompt": "a"}`:                  true,
+		`/v1/publishers/anthropic/models/claude@1:streamRawPredict {"messages": []}`:            true,
+		`/v1beta/models/m:batchEmbedContents {"requests": []}`:                                  true,
 		`/v2/rerank {"query": "a", "documents": []}`:                                            true,
 
 		"/v1/chat/completions ":                                                           false,
@@ -39,6 +44,7 @@ func TestIsModelCall(t *testing.T) {
 		`/v1/messages {"to": "ann", "messages": ["hello"]}`:                               false,
 		`/lessons/7/completions {"user": "ann"}`:                                          false,
 		`/surveys/7/responses {"input": "yes"}`:                                           false,
+		`/v1/projects/p/endpoints/7:predict {"instances": []}`:                            false,
 		`/functions/f/invoke {"prompt": "a"}`:                                             false,
 		`/v1/responses {"model": "m", "input": "a", "background": true}`:                  false,
 		`/v1/responses {"model": "m", "input": "a", "conversation": {"id": "c"}}`:         false,
@@ -129,5 +135,14 @@ func TestEachPromptOfAListGetsAnswers(t *testing.T) {
 	t.Parallel()
 	if r := ParseRequest("/v1/completions", []byte(`{"prompt": ["a", "b", "c"], "n": 2}`)); r.Choices != 6 {
 		t.Errorf("%d answers, want 6", r.Choices)
+	}
+}
+
+func TestVertexEmbeddingsHaveAnEstimate(t *testing.T) {
+	t.Parallel()
+	body := `{"instances": [{"content": "` + strings.Repeat("word ", 80) + `"}, {"image": {"gcsUri": "gs://b/a.png"}}]}`
+	r := ParseRequest("/v1/projects/p/locations/l/publishers/google/models/multimodalembedding@001:predict", []byte(body))
+	if r.Model != "multimodalembedding@001" || !r.HasNoOutput || r.Input != 105+tokensPerFile {
+		t.Errorf("%+v", r)
 	}
 }
