@@ -16,6 +16,9 @@ const (
 	listVariable = "VOLLEY_PROXY_SET"
 	// formerPrefix precedes the name of a variable that had a value before.
 	formerPrefix = "VOLLEY_PROXY_FORMER_"
+	// hookVariable has the folder that PrependPythonPath has added.
+	hookVariable = "VOLLEY_PROXY_HOOK"
+	pathVariable = "PYTHONPATH"
 )
 
 // Env is the environment of a task that is about to start.
@@ -37,6 +40,15 @@ func Apply(env Env, values map[string]string) {
 	env.Set(listVariable, strings.Join(marks, " "))
 }
 
+// PrependPythonPath adds a folder after Apply. Undo takes it out even if others have been added around it since.
+func PrependPythonPath(env Env, folder string) {
+	env.Set(hookVariable, folder)
+	if own, _ := env.Lookup(pathVariable); own != "" {
+		folder += ":" + own
+	}
+	env.Set(pathVariable, folder)
+}
+
 // markOf is a checksum of NAME=VALUE.
 func markOf(variable string) string { return fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(variable))) }
 
@@ -46,16 +58,21 @@ func Undo(environ []string) []string {
 	if !isApplied {
 		return slices.Clone(environ)
 	}
+	hook, hasHook := lookup(environ, hookVariable)
 	var own []string
 	for _, variable := range environ {
-		name, _, _ := strings.Cut(variable, "=")
-		if name == listVariable || strings.HasPrefix(name, formerPrefix) {
-			continue
-		}
-		if !strings.Contains(list, markOf(variable)) {
+		switch name, value, _ := strings.Cut(variable, "="); {
+		case name == listVariable, name == hookVariable, strings.HasPrefix(name, formerPrefix):
+		case name == pathVariable && hasHook:
+			if rest := slices.DeleteFunc(strings.Split(value, ":"), func(folder string) bool { return folder == hook }); len(rest) > 0 {
+				own = append(own, name+"="+strings.Join(rest, ":"))
+			}
+		case !strings.Contains(list, markOf(variable)):
 			own = append(own, variable)
-		} else if former, ok := lookup(environ, formerPrefix+name); ok {
-			own = append(own, name+"="+former)
+		default:
+			if former, ok := lookup(environ, formerPrefix+name); ok {
+				own = append(own, name+"="+former)
+			}
 		}
 	}
 	return own

@@ -30,3 +30,27 @@ func TestUndo(t *testing.T) {
 		t.Errorf("Undo(%q) = %q", environ, got)
 	}
 }
+
+func TestUndoTakesTheHookOutOfPythonPath(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		own, addedLater string
+		want            []string
+	}{
+		{"", "", nil},
+		{"src:lib", "", []string{"PYTHONPATH=src:lib"}},
+		{"src", "/later:", []string{"PYTHONPATH=/later:src"}},
+	} {
+		env := mapEnv{"PYTHONPATH": tc.own}
+		Apply(env, map[string]string{"https_proxy": "ours"})
+		PrependPythonPath(env, "/hook")
+		env["PYTHONPATH"] = tc.addedLater + env["PYTHONPATH"]
+		var environ []string
+		for name, value := range env {
+			environ = append(environ, name+"="+value)
+		}
+		if got := Undo(environ); !slices.Equal(got, tc.want) {
+			t.Errorf("Undo(%q) = %q, want %q", environ, got, tc.want)
+		}
+	}
+}

@@ -4,8 +4,10 @@ package taskproxy
 
 import (
 	"cmp"
-	_ "embed"
+	"embed"
+	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 )
@@ -15,10 +17,26 @@ const (
 	// So a job that sets this variable itself needs `wget --ca-certificate "$SSL_CERT_FILE"`.
 	wgetVariable = "SYSTEM_WGETRC"
 	nodeVariable = "NODE_OPTIONS"
+	// hostsVariable has the patterns of the job's hosts, for volley_proxy_hook.py.
+	hostsVariable = "VOLLEY_PROXY_HOSTS"
 )
 
 //go:embed node_proxy.cjs
 var nodeScript []byte
+
+//go:embed *.py
+var pythonHook embed.FS
+
+// writePythonHook makes f a folder for PYTHONPATH.
+func writePythonHook(f folder, authority []byte) error {
+	err := f.writeNamedFile("authority.pem", authority)
+	entries, _ := pythonHook.ReadDir(".") // they are in the program
+	for _, e := range entries {
+		content, _ := pythonHook.ReadFile(e.Name())
+		err = errors.Join(err, f.writeNamedFile(e.Name(), content))
+	}
+	return errors.Join(err, os.Chmod(string(f), 0o755)) //nolint:gosec // Python lists it, and it has no secret
+}
 
 // ownVariables returns the values of the task's variables on which its files depend.
 func ownVariables(t *Task) (values []string) {

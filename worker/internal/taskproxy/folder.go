@@ -24,18 +24,26 @@ func nameFolder(parent, job string) folder {
 
 // writeFile returns the path of a file with this content. Calls must not overlap.
 func (f folder) writeFile(ending string, content []byte) (string, error) {
-	path := filepath.Join(string(f), fmt.Sprintf("%.8x%s", sha256.Sum256(content), ending))
+	name := fmt.Sprintf("%.8x%s", sha256.Sum256(content), ending)
+	return filepath.Join(string(f), name), f.writeNamedFile(name, content)
+}
+
+// writeNamedFile is writeFile for a name that always has the same content.
+func (f folder) writeNamedFile(name string, content []byte) error {
+	path := filepath.Join(string(f), name)
 	if info, err := os.Stat(path); err == nil && info.Size() == int64(len(content)) {
-		return path, nil
+		return nil
 	}
 	if err := os.MkdirAll(string(f), 0o700); err != nil {
-		return "", err
+		return err
 	}
 	if err := os.WriteFile(path, content, 0o600); err != nil {
-		return "", err
+		return err
 	}
-	return path, errors.Join(os.Chmod(string(f), 0o711), os.Chmod(path, 0o644)) // whatever the umask is
+	return errors.Join(os.Chmod(string(f), 0o711), os.Chmod(path, 0o644)) // whatever the umask is
 }
+
+func (f folder) pythonFolder() folder { return folder(filepath.Join(string(f), "python")) }
 
 func (f folder) remove() {
 	_ = os.RemoveAll(string(f)) // RemoveLeftovers tries again

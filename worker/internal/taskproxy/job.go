@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 
 	"golang.org/x/net/http/httpproxy"
@@ -91,9 +92,12 @@ func (j *Job) Connect(p *limit.Proxy, parent string, t *Task, serve func(*limit.
 		return nil, err
 	}
 	next := ownProxyOf(t)
-	variables := proxyVariables(url, next.NoProxy, slices.Collect(maps.Keys(j.limits)))
+	patterns := slices.Sorted(maps.Keys(j.limits))
+	variables := proxyVariables(url, next.NoProxy, patterns)
+	variables[hostsVariable] = strings.Join(patterns, " ")
 	maps.Copy(variables, s.variables)
 	proxyenv.Apply(t.Env, variables)
+	proxyenv.PrependPythonPath(t.Env, string(j.folder.pythonFolder()))
 	return json.Marshal(state{URL: url, Agent: t.Agent, AuthorityKey: key, OwnRootsFile: s.ownRootsFile, NextProxy: next})
 }
 
@@ -121,6 +125,9 @@ func (j *Job) setupFor(p *limit.Proxy, parent string, t *Task) (*setup, error) {
 	roots := readRoots(t)
 	variables, err := writeClientFiles(j.folder, t, roots, j.authority.CertificatePEM())
 	if err != nil {
+		return nil, err
+	}
+	if err := writePythonHook(j.folder.pythonFolder(), j.authority.CertificatePEM()); err != nil {
 		return nil, err
 	}
 	ownRootsFile, err := j.folder.writeFile(".pem", roots.own)
