@@ -1693,6 +1693,11 @@ func (c *Client) DeleteLimit(ctx context.Context, name string, force bool) error
 	return err
 }
 
+// ForgetAnswer deletes one answer that a limit has kept. It is never retried: a second call would not find it.
+func (c *Client) ForgetAnswer(ctx context.Context, req *volleyv1.ForgetAnswerRequest) (*volleyv1.ForgetAnswerResponse, error) {
+	return call(credential.WithUser(ctx), c, "forget an answer of limit "+req.GetLimit(), c.answers.ForgetAnswer, req)
+}
+
 // ForgetAnswers deletes answers that a limit has kept.
 func (c *Client) ForgetAnswers(ctx context.Context, req *volleyv1.ForgetAnswersRequest) (*volleyv1.ForgetAnswersResponse, error) {
 	return call(credential.WithUser(ctx), c, "forget the answers of limit "+req.GetLimit(), c.answers.ForgetAnswers, req)

@@ -4,6 +4,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/volley-batch/volley/internal/job/answername"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -62,13 +64,22 @@ func newLimitForgetCommand(a *app) *cobra.Command {
 	var olderThan time.Duration
 	var allUsers bool
 	c := &cobra.Command{
-		Use:   "forget NAME",
+		Use:   "forget NAME [ANSWER...]",
 		Short: "Clear the response cache of a limit",
 		Long: `Delete the responses that a limit has cached for you. Their requests are paid for again
-when a task sends them. The results of jobs stay. This works for a deleted limit too.`,
-		Example: "  volley limit forget llm --older-than 30d",
-		Args:    cobra.ExactArgs(1),
+when a task sends them. The results of jobs stay. This works for a deleted limit too.
+
+With ANSWER, delete only that response. A task or record that fails after a cached
+response names it in its error.`,
+		Example: "  volley limit forget llm --older-than 30d\n  volley limit forget llm 3fa9c01b22de5b7a90c4",
+		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 1 && cmd.Flags().Changed("older-than") {
+				return usagef("--older-than does not go with the name of an answer")
+			}
+			if len(args) > 1 {
+				return forgetNamedAnswers(cmd.Context(), a, args[0], args[1:], allUsers)
+			}
 			return a.withSession(cmd.Context(), func(s *session) error {
 				gone, err := s.ForgetAnswers(cmd.Context(), &volleyv1.ForgetAnswersRequest{Limit: args[0], OlderThanMs: olderThan.Milliseconds(), AllUsers: allUsers})
 				if err == nil && gone.GetAnswers() == 0 {
@@ -86,4 +97,23 @@ when a task sends them. The results of jobs stay. This works for a deleted limit
 	c.Flags().BoolVar(&allUsers, "all-users", false, "delete the cached responses of all users; for operators")
 	c.ValidArgsFunction = completeLimit(a, 1)
 	return c
+}
+
+// forgetNamedAnswers goes on after an answer that is gone, since a retry may have replaced one of those that a failure names.
+func forgetNamedAnswers(ctx context.Context, a *app, limit string, names []string, allUsers bool) error {
+	for _, name := range names {
+		if _, err := answername.Parse(name); err != nil {
+			return usagef("answer %q: %v", name, err)
+		}
+	}
+	return a.withSession(ctx, func(s *session) (failure error) {
+		for _, name := range names {
+			gone, err := s.ForgetAnswer(ctx, &volleyv1.ForgetAnswerRequest{Limit: limit, Answer: name, AllUsers: allUsers})
+			if err == nil {
+				_, err = fmt.Fprintf(a.out, "limit %s: forgot answer %s (%s)\n", limit, name, render.Bytes(gone.GetBytes()))
+			}
+			failure = cmp.Or(failure, err)
+		}
+		return failure
+	})
 }

@@ -301,14 +301,14 @@ func (j *Job) Leased() uint64 { return j.leased }
 // NextReady returns the first ready tasks, at most limit, that would all run as the same attempt,
 // and the number of that attempt. A grant carries only one attempt number.
 func (j *Job) NextReady(limit uint64) (runs []sharding.Run, attempt uint32) {
-	return j.cutAtOtherAttempt(j.mayShare(j.ready).AppendFront(nil, limit))
+	return j.cutAtOtherAttempt(listGrantable(j).AppendFront(nil, limit))
 }
 
 // NextReadyExcept is NextReady without the retries that skip rejects, given the worker on which they have just failed.
 // It passes over at most maxPassed tasks.
 func (j *Job) NextReadyExcept(limit uint64, maxPassed int, skip func(failedOn uint32) bool) (runs []sharding.Run, attempt uint32) {
 	var chosen sharding.Set
-	for i := range j.mayShare(j.ready).All() {
+	for i := range listGrantable(j).All() {
 		if chosen.Len() == limit || maxPassed == 0 {
 			break
 		}
@@ -365,7 +365,7 @@ func (j *Job) cutAtOtherAttempt(runs []sharding.Run) (_ []sharding.Run, attempt 
 
 // NextAttempt is the attempt that NextReady returns; 0: it returns no task.
 func (j *Job) NextAttempt() uint32 {
-	first, ok := j.mayShare(j.ready).Min()
+	first, ok := listGrantable(j).Min()
 	if !ok {
 		return 0
 	}

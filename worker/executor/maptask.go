@@ -145,6 +145,7 @@ func (m *mapTask) run(r *Result) {
 		return
 	}
 	m.runProcesses(nil, r)
+	m.slot.blamer.blameShard(m, r)
 }
 
 // resume is run for a task whose current process an earlier agent has started.
@@ -267,6 +268,7 @@ func (m *mapTask) setTracker(tracker *records.Tracker) {
 	if m.slot.prep.data.HasCellFiles() {
 		tracker.SetCellPaths(m.reader.CellPaths)
 	}
+	tracker.SetNoteOfFailure(func(offset uint64) string { return m.slot.blamer.blameRecord(m, offset) })
 	m.outputs.followRecords(tracker)
 }
 
@@ -406,6 +408,7 @@ func (m *mapTask) awaitAdopted(x *adoptedProcess, r *Result) {
 		applyTaskResult(x.Result, r)
 	}
 	s.endRequests()
+	s.blamer.excuseIfKilled(r)
 	s.leaveDir(c)
 }
 

@@ -71,6 +71,7 @@ type Slot struct {
 	waits      *limit.Waits      // of its tasks, for permits
 	gpuRemark  *volleyv1.Finding // on its last process
 	answers    answers.Keeper
+	blamer     answerBlamer
 
 	// Of the last job, since tasks of one job tend to come in a row.
 	prep     *Prepared
@@ -113,6 +114,7 @@ func newSlot(p *Processes, number int, sock *tasksocket.Socket, waits *limit.Wai
 		s.limitURLs.file = sock.Path + routesSuffix
 	}
 	s.answers.Store = p.Answers
+	s.blamer = answerBlamer{slot: s, first: map[*Task]*volleyv1.Finding{}}
 	p.space.addSlot(s.workdir)
 	s.onPID = func(pid int) { beginDevices(p.cfg.Devices, s.current.task, s.current.index, pid) }
 	return s
@@ -155,7 +157,7 @@ func (s *Slot) Run(t *Task, r *Result) {
 		return
 	}
 	defer s.removeDeadLink()
-	defer s.answers.EndTasks(t.indexes())
+	defer s.blamer.endTask(t, r)
 	s.reads.beginTask(s.p, t)
 	defer s.reads.endTask(t, r)
 	s.gpuRemark = nil
@@ -171,6 +173,7 @@ func (s *Slot) Run(t *Task, r *Result) {
 	if t.Prepared.bisectOnFailure {
 		s.bisectFailure(t, r)
 	}
+	s.blamer.blameTask(t, r)
 }
 
 // Idle is called when no task follows the last one. It ends a warm program.
@@ -260,6 +263,7 @@ func (s *Slot) makeRoom(t *Task) {
 }
 
 func (s *Slot) closeReader() {
+	s.blamer.closeReader()
 	if s.reader != nil {
 		// It was only read from, so the error does not matter.
 		_ = s.reader.Close()
@@ -421,6 +425,7 @@ func (s *Slot) runCurrent(r *Result) {
 		s.collectResult(c, r, saved)
 	}
 	s.endRequests()
+	s.blamer.excuseIfKilled(r)
 	s.leaveDir(c)
 }
 

@@ -209,6 +209,9 @@ func (x *warmRun) run(first *Task) {
 // settleTasks ends the tasks that do not go on after the end of a process. isNew says that this run has started it.
 func (x *warmRun) settleTasks(end *processEnd, isNew bool) {
 	tasks := x.tasks
+	if !end.replaced && !end.checked { // else it has answered for its records
+		x.slot.blamer.excuseIfKilled(&end.Result)
+	}
 	tasks.seq, x.slot.lastWarmEnd = max(tasks.seq, end.Seq), end.describe()
 	line := tasks.oldest().lastErrorLine()
 	rowsCount := end.status.Wrong == nil && !end.droppedRows

@@ -123,7 +123,6 @@ func (t *warmTask) judge(r *Result, notes *warmNotes) {
 
 // close reports the last answers, and removes the outputs that are saved.
 func (t *warmTask) close(r *Result) {
-	t.slot.answers.EndTasks(t.task.indexes())
 	if w := t.slot.warm; w != nil {
 		w.written.collect(&w.exec, t.mapTask, r)
 	}
@@ -131,4 +130,5 @@ func (t *warmTask) close(r *Result) {
 	t.mapTask.close(r)
 	t.units.close(r)
 	t.outputs.close(r)
+	t.slot.blamer.endTask(t.task, r)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/filelist"
 	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -81,6 +82,8 @@ type Failure struct {
 type Tracker struct {
 	// cellPaths: see SetCellPaths. It may be nil.
 	cellPaths func(record uint64) iter.Seq2[string, string]
+	// noteOfFailure: see SetNoteOfFailure. It may be nil.
+	noteOfFailure func(offset uint64) string
 
 	task       Task
 	records    sequence
@@ -189,6 +192,10 @@ func (t *Tracker) SetCellPaths(paths func(record uint64) iter.Seq2[string, strin
 	t.cellPaths = paths
 }
 
+// SetNoteOfFailure has a function called for each record that fails, whose result is added to the record's error
+// unless it is empty. It is called before the first row.
+func (t *Tracker) SetNoteOfFailure(note func(offset uint64) string) { t.noteOfFailure = note }
+
 // Done records that a record is done. row is a JSON object on one line, or nil; it is copied. A row above
 // rows.MaxRow makes the record fail.
 func (t *Tracker) Done(offset uint64, row []byte) {
@@ -290,6 +297,9 @@ func (t *Tracker) DoneWithRows(offsets []sharding.Run, part rows.Receipt, ofEach
 // Fail records that a record has failed, unless it is done.
 func (t *Tracker) Fail(offset uint64, message string) {
 	message = text.Clip(message, maxMessage)
+	if t.noteOfFailure != nil {
+		message = why.WithRecordNote(message, t.noteOfFailure(offset), maxMessage)
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.done.has(offset) {

@@ -84,6 +84,9 @@ func dropNewDefaultsOf(spec *volleyv1.JobSpec, defaults []jobfile.EditionSetting
 	if isDefault("spareLoaders") {
 		spec.SpareLoaders = false
 	}
+	if isDefault("renewAnswers") {
+		spec.RenewsAnswers = false
+	}
 	if isDefault("results.compact") {
 		spec.Results.Compacts = false
 	}

@@ -15,6 +15,15 @@
 // the callers that have got it, and is written again for each. The rules are in claim.go. A GET has one answer, which
 // all callers get, apart from the lists of an incremental crawl (crawl_lists.go).
 //
+// # Answers that a program cannot use
+//
+// A worker notes in an answer which records have failed after it. In a job with renews_answers, such a record gets none
+// when it runs again, and the one that it buys takes the place (renewal.go). That holds for a retry, a rerun, and a later
+// job that reuses the results of the others. A changed program reuses none, so it first gets the old answer. Nothing is
+// renewed until some record has succeeded, since a parser that fails on all would pay for each again. Until then, a few
+// retries wait behind untried tasks (listGrantable in package state). A record that still uses up its attempts before
+// any other has ended gets its new answer in the next run.
+//
 // # Writes
 //
 // A URL that a task has written to has a random version, which all users of the limit share:

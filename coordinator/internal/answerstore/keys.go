@@ -5,6 +5,7 @@ package answerstore
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"iter"
 	"path"
@@ -22,6 +23,14 @@ func formatRequest(digest []byte) string { return fmt.Sprintf("%x/%x.", digest[:
 
 // answerKeyRE matches the end of an answer's key: user, request and position.
 var answerKeyRE = lazyregexp.New(`/[0-9a-f]{32}/[0-9a-f]{2}/[0-9a-f]{62}\.\d+$`)
+
+// parseAnswerKey takes a key that answerKeyRE matches.
+func parseAnswerKey(key string) (shelfPrefix string, request []byte) {
+	folder, file := path.Split(strings.TrimSuffix(key, path.Ext(key)))
+	shelfPrefix, start := path.Split(path.Clean(folder))
+	request, _ = hex.DecodeString(start + file)
+	return shelfPrefix, request
+}
 
 // listByRequest yields the answers under a prefix, all those of a request together.
 func listByRequest(ctx context.Context, objects objstore.Store, prefix string) iter.Seq2[[]objstore.Object, error] {

@@ -3,6 +3,7 @@
 package answerstore
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -19,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/job/answername"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -57,6 +59,7 @@ type access struct {
 	isFresh      bool
 	wantsNewLook bool
 	lists        crawlLists
+	renews       bool // JobSpec.renews_answers
 	maxBytes     int64
 }
 
@@ -94,6 +97,7 @@ func (s *Service) openAccess(ctx context.Context, limitName string, job uint64) 
 		limitPrefix = formatCluster(st.ClusterID()) + limitName + "/"
 		prefix = limitPrefix + formatUser(j.User)
 		a.maxBytes = cmp.Or(limit.Limit.GetKeepAnswers().GetMaxBytes(), defaultMaxBytes)
+		a.renews = j.Spec.GetRenewsAnswers()
 		home := request.HomeOfJob(st, j)
 		a.isFresh = state.FreshRunOf(st, j) != 0 || home.FreshRun != 0
 		a.lists = listsOf(j)
@@ -157,6 +161,11 @@ func (s *Service) TakeAnswer(ctx context.Context, req *volleyv1.TakeAnswerReques
 		if answer.GetUrlVersion() != version {
 			return nil
 		}
+		if a.renews {
+			if err := s.dropIfBlamed(ctx, answer, req.GetCaller()); err != nil {
+				return err
+			}
+		}
 		taken.Sealed = answer.GetSealed()
 		if req.GetKey().GetIsGet() {
 			taken.AgeMs = max(0, time.Since(putTimeOf(answer, object)).Milliseconds())
@@ -164,10 +173,36 @@ func (s *Service) TakeAnswer(ctx context.Context, req *volleyv1.TakeAnswerReques
 			return nil
 		}
 		answer.Callers = withCaller(answer.GetCallers(), req.GetCaller())
-		_, err = list.writeAnswer(ctx, position, answer)
+		growth, err := list.writeAnswer(ctx, position, answer)
+		a.shelf.size.Add(min(growth, 0))
 		return err
 	})
 	return taken, request.ToStatus(err)
+}
+
+// dropIfBlamed empties an answer on which the caller's record has failed, so that the caller buys one in its place.
+func (s *Service) dropIfBlamed(ctx context.Context, answer *volleyv1.StoredAnswer, caller *volleyv1.Caller) error {
+	isRetry := false
+	for _, failed := range answer.GetFailures() {
+		reusedByCaller, err := s.findReusedJobs(ctx, caller.GetJob())
+		if err != nil {
+			return err
+		}
+		reusedByFailed, err := s.findReusedJobs(ctx, failed.GetJob())
+		if err != nil {
+			return err
+		}
+		isRetry = isRetry || triesAgain(caller, failed, reusedByCaller, reusedByFailed)
+	}
+	if !isRetry {
+		return nil
+	}
+	return s.Engine.View(ctx, func(st *state.State) {
+		if j := st.Job(caller.GetJob()); j != nil && isWorthRenewing(j) {
+			answer.Sealed = nil
+			answer.Failures = nil
+		}
+	})
 }
 
 func (s *Service) chooseAnswer(ctx context.Context, list *answerList, req *volleyv1.TakeAnswerRequest, isFresh bool) (position int, err error) {
@@ -286,18 +321,96 @@ func (s *Service) MarkSequence(ctx context.Context, req *volleyv1.MarkSequenceRe
 	return marked, nil
 }
 
-// ForgetAnswers implements AnswerService.
-func (s *Service) ForgetAnswers(ctx context.Context, req *volleyv1.ForgetAnswersRequest) (*volleyv1.ForgetAnswersResponse, error) {
+// BlameAnswers implements AnswerService.
+func (s *Service) BlameAnswers(ctx context.Context, req *volleyv1.BlameAnswersRequest) (*volleyv1.BlameAnswersResponse, error) {
+	if len(req.GetAnswers()) > maxDigestsInCall {
+		return nil, request.Invalid("answers has %d, at most %d are allowed", len(req.GetAnswers()), maxDigestsInCall)
+	}
+	for _, blamed := range req.GetAnswers() {
+		a, err := s.openKey(ctx, blamed.GetKey(), req.GetJob())
+		if err == nil {
+			err = a.shelf.changeAnswer(ctx, blamed.GetKey().GetRequest(), blamed.GetName(), func(answer *volleyv1.StoredAnswer) {
+				answer.Failures = withFailure(answer.GetFailures(), req.GetJob(), blamed.GetFailed())
+			})
+		}
+		if err != nil {
+			return nil, request.ToStatus(err)
+		}
+	}
+	return &volleyv1.BlameAnswersResponse{}, nil
+}
+
+// findOwner returns the part of a key for the user whose answers are to be forgotten, or "" for all users.
+func findOwner(ctx context.Context, limit string, allUsers bool) (userPrefix string, _ error) {
 	who, err := request.CallerOf(ctx)
 	switch {
 	case err != nil:
+		return "", err
+	case !jobspec.LimitRE.MatchString(limit):
+		return "", request.Invalid("limit %q: %s", request.Clip(limit), jobspec.LimitNames)
+	case !allUsers:
+		return formatUser(who.User), nil
+	case !who.IsOperator():
+		return "", status.Error(codes.PermissionDenied, "only an operator may forget the answers of other users")
+	}
+	return "", nil
+}
+
+// ForgetAnswer implements AnswerService.
+func (s *Service) ForgetAnswer(ctx context.Context, req *volleyv1.ForgetAnswerRequest) (*volleyv1.ForgetAnswerResponse, error) {
+	owner, err := findOwner(ctx, req.GetLimit(), req.GetAllUsers())
+	if err != nil {
 		return nil, err
-	case !jobspec.LimitRE.MatchString(req.GetLimit()):
-		return nil, request.Invalid("limit %q: %s", request.Clip(req.GetLimit()), jobspec.LimitNames)
-	case req.GetOlderThanMs() < 0:
+	}
+	requestStart, err := answername.Parse(req.GetAnswer())
+	if err != nil {
+		return nil, request.Invalid("answer %q: %v", request.Clip(req.GetAnswer()), err)
+	}
+	objects, prefix, err := s.openCluster(ctx)
+	if err != nil {
+		return nil, request.ToStatus(err)
+	}
+	prefix += req.GetLimit() + "/"
+	if owner != "" {
+		prefix += owner + strings.TrimSuffix(formatRequest(requestStart), ".")
+	}
+	for answers, err := range listByRequest(ctx, objects, prefix) {
+		if err != nil {
+			return nil, request.ToStatus(err)
+		}
+		shelfPrefix, digest := parseAnswerKey(answers[0].Key)
+		if !bytes.HasPrefix(digest, requestStart) {
+			continue
+		}
+		if size, err := s.emptyAnswer(ctx, shelfPrefix, digest, req.GetAnswer()); err != nil || size > 0 {
+			return &volleyv1.ForgetAnswerResponse{Bytes: size}, request.ToStatus(err)
+		}
+	}
+	return nil, status.Errorf(codes.NotFound, "limit %s keeps no answer %s for you: it was forgotten or replaced, or is another user's", req.GetLimit(), req.GetAnswer())
+}
+
+// emptyAnswer returns the bytes that it has removed. The object stays, since the answers to a request have no gaps.
+func (s *Service) emptyAnswer(ctx context.Context, shelfPrefix string, digest []byte, name string) (size int64, _ error) {
+	shelf, err := s.openShelf(ctx, shelfPrefix)
+	if err != nil {
+		return 0, err
+	}
+	err = shelf.changeAnswer(ctx, digest, name, func(answer *volleyv1.StoredAnswer) {
+		size = int64(len(answer.GetSealed()))
+		answer.Sealed = nil
+		answer.Failures = nil
+	})
+	return size, err
+}
+
+// ForgetAnswers implements AnswerService.
+func (s *Service) ForgetAnswers(ctx context.Context, req *volleyv1.ForgetAnswersRequest) (*volleyv1.ForgetAnswersResponse, error) {
+	owner, err := findOwner(ctx, req.GetLimit(), req.GetAllUsers())
+	if err != nil {
+		return nil, err
+	}
+	if req.GetOlderThanMs() < 0 {
 		return nil, request.Invalid("older_than_ms is negative")
-	case req.GetAllUsers() && !who.IsOperator():
-		return nil, status.Error(codes.PermissionDenied, "only an operator may forget the answers of other users")
 	}
 	objects, prefix, err := s.openCluster(ctx)
 	if err != nil {
@@ -305,9 +418,7 @@ func (s *Service) ForgetAnswers(ctx context.Context, req *volleyv1.ForgetAnswers
 	}
 	prefix += req.GetLimit() + "/"
 	written := writtenURLs{objects, prefix, &s.urlLocks}
-	if !req.GetAllUsers() {
-		prefix += formatUser(who.User)
-	}
+	prefix += owner
 	deleted, err := deleteAnswers(ctx, objects, prefix, req.GetOlderThanMs())
 	if err == nil {
 		err = written.deleteNeedless(ctx)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/objstore"
+	"github.com/volley-batch/volley/internal/job/answername"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
@@ -56,6 +58,26 @@ func (s *shelf) withList(ctx context.Context, request []byte, use func(*answerLi
 	}
 	stripe.lists[prefix] = list
 	return nil
+}
+
+// changeAnswer changes the answer of a name, if there is one. A page keeps its age.
+func (s *shelf) changeAnswer(ctx context.Context, request []byte, name string, change func(*volleyv1.StoredAnswer)) error {
+	return s.withList(ctx, request, func(list *answerList) error {
+		for position := range list.entries {
+			answer, object, err := list.readAnswer(ctx, position)
+			if err != nil {
+				return err
+			}
+			if len(answer.GetSealed()) > 0 && answername.Of(request, answer.GetSealed()) == name {
+				answer.PutAt = putTimeOf(answer, object).UnixMilli()
+				change(answer)
+				growth, err := list.writeAnswer(ctx, position, answer)
+				s.size.Add(growth)
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 // measuredSize returns the bytes of the answers, as far as they have been counted.

@@ -73,7 +73,7 @@ func newDefinition(l *Loaded, written *volleyv1.JobSpec) *volleyv1.Definition {
 // overridableKeys are those that Options.Set may change in a job from a definition. The others decide which files
 // it needs, and those were chosen when it was registered.
 var overridableKeys = []string{
-	"name", "queue", "array", "resources", "placement", "concurrency", "rate", "limits", "proxy", "retry", "maxFailures", "budget", "timeout", "silenceTimeout", "estimate", "deadline", "grace", "maxOutput",
+	"name", "queue", "array", "resources", "placement", "concurrency", "rate", "limits", "proxy", "renewAnswers", "retry", "maxFailures", "budget", "timeout", "silenceTimeout", "estimate", "deadline", "grace", "maxOutput",
 	"dependsOn", "metric", "priority", "labels", "group", "share", "notify", "warnings",
 }
 

@@ -36,6 +36,7 @@ var editionRows = append([]editionRow{
 	{"results.compact", "true", hasTableOfTasks, "the table's small parts are merged"},
 	{"map.grow.incremental", "true", isCrawl, `a row with "reuse": false is fetched in every run`},
 	{"cleanupAtBudget", "true", isFlowWithBudget, "the steps for a failure and for the end run after a stop at the budget"},
+	{"renewAnswers", "true", sendsRequestsThroughWorker, "a retry buys a new answer for a kept one that the program could not use"},
 	{"submit.reuse", "true", anyJob, "volley submit reuses results"},
 	{"submit.start", "true", anyJob, "volley submit starts the job at once"},
 }, listWarningRows()...)
@@ -70,11 +71,15 @@ func canFillLimit(job *node) bool {
 }
 
 func namesLimit(job *node) bool {
+	return job.firstOf("limits", "rate") != nil || sendsRequestsThroughWorker(job)
+}
+
+func sendsRequestsThroughWorker(job *node) bool {
 	isRoute := func(e entry) bool {
 		return e.key.text == "VOLLEY_CRAWL" || strings.HasPrefix(e.key.text, "VOLLEY_UPSTREAM_")
 	}
 	env := job.get("env")
-	return job.firstOf("proxy", "limits", "rate") != nil || (env != nil && slices.ContainsFunc(env.entries, isRoute))
+	return job.get("proxy") != nil || (env != nil && slices.ContainsFunc(env.entries, isRoute))
 }
 
 func mapsWithWorkerCredentials(job *node) bool {

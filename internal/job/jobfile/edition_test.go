@@ -39,6 +39,7 @@ func TestEditionExpandsToOrdinarySettings(t *testing.T) {
 		ranks + "workdir: .":                         "shellEnv loginEnv submit.reuse submit.start",
 		table + "}":                                  "shellEnv loginEnv submit.reuse submit.start",
 		table + ", writer: tasks}":                   "shellEnv loginEnv results.compact submit.reuse submit.start",
+		"command: [a]\nproxy: {a.test: llm}":         "shellEnv loginEnv renewAnswers submit.reuse submit.start",
 		"steps: {a: {run: a, edition: null}}":        "submit.reuse submit.start",
 
 		"steps: {a: {run: a}}\nbudget: 5":                         "cleanupAtBudget submit.reuse submit.start",

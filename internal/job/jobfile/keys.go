@@ -149,6 +149,11 @@ var jobFields = []field[jobSpec]{
 		example: `proxy: {api.openai.com: llm, "*": web}`, read: readProxy,
 	},
 	{
+		key: "renewAnswers", typ: "true | false", def: "false", example: "renewAnswers: true",
+		doc:  "A task or record that has failed right after a cached response buys a new one when it runs again, in a retry or in the next run. That takes another task or record that has succeeded, unless the job has only one.",
+		read: func(d *decoder, n *node, path string, s jobSpec) { s.RenewsAnswers = d.boolean(n, path) },
+	},
+	{
 		key: "retry", typ: "mapping", doc: "When and how often a failed task runs again.", example: "retry: {attempts: 3}",
 		read: func(d *decoder, n *node, path string, s jobSpec) {
 			s.Retry = &volleyv1.Retry{}

@@ -123,3 +123,12 @@ var (
 		Separator: ": ",
 	})
 )
+
+// FailedOnKeptAnswer has the value answers: their names, with spaces between them. Its subject is the limit.
+var FailedOnKeptAnswer = define(topicBills, &Kind{
+	Name:        "failed-on-kept-answer",
+	Severity:    Warning,
+	Meaning:     "A task or record has failed right after a response that is in the response cache. Without `renewAnswers`, each retry gets that response again.",
+	Remedy:      "if that answer is at fault, `volley limit forget <subject> <answers>` lets the next try buy a new one",
+	IsOnePerJob: true,
+})

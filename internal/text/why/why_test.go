@@ -20,6 +20,21 @@ func TestFullHasOneExitCode(t *testing.T) {
 	}
 }
 
+func TestWithRecordNote(t *testing.T) {
+	t.Parallel()
+	const maxBytes = 50
+	for recordError, want := range map[string]string{
+		"exit code 1":            "exit code 1\nnote from volley: n",
+		"KeyError\npickle: gAWV": "KeyError\nnote from volley: n\npickle: gAWV",
+		"KeyError\nTraceback (most recent call last):\npickle: gAWV": "KeyError\nTracebac\nnote from volley: n\npickle: gAWV",
+	} {
+		got := WithRecordNote(recordError, "n", maxBytes)
+		if got != want || RecordSummary(got) != RecordSummary(recordError) {
+			t.Errorf("got %q with the summary %q, want %q", got, RecordSummary(got), want)
+		}
+	}
+}
+
 func TestRecordSummary(t *testing.T) {
 	t.Parallel()
 	for recordError, want := range map[string]string{

@@ -15,6 +15,7 @@ from ._tracebacks import drop_last_error, format_trace
 _MAX_SUMMARY_BYTES, _MAX_TRACE_BYTES, _MAX_EXCEPTION_BYTES = 500, 2400, 800
 _MAX_BRIEF_BYTES, _MAX_TRACE_AND_EXCEPTION_BYTES = 1300, 3500
 _EXCEPTION_MARK = "\npickle: "
+_NOTE_MARK = "\nnote from volley: "
 
 
 class Failure(NamedTuple):
@@ -24,6 +25,7 @@ class Failure(NamedTuple):
     trace: str = ""
     exception: bytes = b""
     brief: bytes = b""
+    note: str = ""  # what the worker knows of the cause
 
     @classmethod
     def capture(cls, error: BaseException, classes: Classes | None = None) -> Failure:
@@ -37,8 +39,9 @@ class Failure(NamedTuple):
     @classmethod
     def parse(cls, text: str) -> Failure:
         head, mark, data = text.rpartition(_EXCEPTION_MARK)
-        summary, _, trace = (head if mark else text).partition("\n")
-        return cls(summary, trace, base64.b64decode(data) if mark else b"")
+        head, _, note = (head if mark else text).partition(_NOTE_MARK)
+        summary, _, trace = head.partition("\n")
+        return cls(summary, trace, base64.b64decode(data) if mark else b"", note=note)
 
     def to_text(self) -> str:
         """Return the error of a record."""
@@ -56,4 +59,6 @@ class Failure(NamedTuple):
         except Exception:
             error = RemoteError(self.summary)
         error.__cause__ = RemoteTraceback(f"in {place}\n{drop_last_error(self.trace, error)}".rstrip())
+        if self.note:
+            vars(error)["__notes__"] = [*getattr(error, "__notes__", ()), self.note]  # a frozen dataclass refuses add_note
         return error

@@ -274,7 +274,7 @@ def _with_warnings(error: BaseException, job: Job) -> BaseException:
 
 def _to_item_error(job: Job, index: int, text: str, classes: Classes) -> ItemError:
     failure = Failure.parse(text)
-    error = ItemError(f"item {index}: {failure.summary}")
+    error = ItemError(f"item {index}: {failure.summary}" + (f" ({failure.note})" if failure.note else ""))
     error.index = index
     error.warnings = job._log.list_shown()
     error.error = error.__cause__ = failure.to_exception(f"item {index} of job {job.id}", classes)

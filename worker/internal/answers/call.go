@@ -50,6 +50,9 @@ type Call struct {
 	cancel  context.CancelFunc
 	done    chan struct{}
 
+	exchange *exchange // nil: nothing will be blamed on it
+	keptAs   string    // the name of its answer in the Store; empty: none
+
 	embedding     *embeddingCall // nil: it is none, or its records never run again
 	repeatsInputs bool           // some inputs of embedding have been paid for
 
@@ -107,6 +110,7 @@ func (c *Call) roundTrip(req *http.Request, send Sender) (*http.Response, error)
 	}
 	c.request.AddToBill(&volleyv1.Bill{Replayed: 1})
 	c.noteAnswer(replayed)
+	c.noteKeptAnswer()
 	return toResponse(answer, req), nil
 }
 
@@ -134,7 +138,15 @@ func (c *Call) getPage(req *http.Request, send Sender) (_ *http.Response, err er
 	}
 	c.process.gets.noteContent(c.noted, c.kept.answer.GetHeader(), c.plainBodyOf(c.kept.answer))
 	c.request.AddToBill(&volleyv1.Bill{Replayed: 1})
+	c.noteKeptAnswer()
 	return page, nil
+}
+
+// noteKeptAnswer notes that the client gets an answer that a retry would get too.
+func (c *Call) noteKeptAnswer() {
+	if c.keptAs != "" && c.client.Err() == nil {
+		c.keeper.exchanges.noteKeptAnswer(c.exchange, keyOf(c), c.keptAs)
+	}
 }
 
 func (c *Call) describePage(req *http.Request, page *http.Response) pageCase {
@@ -335,9 +347,20 @@ func (c *Call) keepAnswer(answer *volleyv1.Answer) {
 	}
 	if err := c.source.putAnswer(c.process.ctx, c, answer); err != nil {
 		c.countNotKept()
-	} else if c.kept.wantsNewLook && c.process.MayRepeat {
+		return
+	}
+	if !c.isKeptGet() || c.wouldReplay(answer) {
+		c.noteKeptAnswer()
+	}
+	if c.kept.wantsNewLook && c.process.MayRepeat {
 		c.keeper.looks.rememberAnswer(&remembered{request: c.digest, handouts: slices.Clone(c.caller.GetHandouts())})
 	}
+}
+
+// wouldReplay reports whether a retry would get a page that was just kept, without a look at its server.
+func (c *Call) wouldReplay(page *volleyv1.Answer) bool {
+	next := pageCase{header: toResponse(page, nil).Header, keeping: c.request.Keeping, inSequence: c.inSequence, wantsNewLook: c.kept.wantsNewLook}
+	return next.reasonToAsk() == ""
 }
 
 func (c *Call) hasSucceeded(resp *http.Response, body []byte) bool {

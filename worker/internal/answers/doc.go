@@ -12,6 +12,17 @@
 // A server bills a request whether or not its client waits. So a request that is under way outlives its client and its
 // process, and a task that is stopped first gets its answers, see [Keeper.Hold].
 //
+// # Answers that a program cannot use
+//
+// When a record fails by itself, the last answer of its last try is blamed: an answer that was followed by another call
+// has been of use. None is if the last request got an error or no answer, or if the process was killed. The failure names
+// the answer, and the coordinator learns of it before the task's result, see package answerstore.
+//
+// A request does not say for which of the held records it is. It is taken for that of the record whose values it quotes
+// (request_text.go), unless more requests quote them than a record makes. Where this leaves doubt, all answers that
+// came while the record was held are blamed, and none is named. That costs little, since only the failed record asks
+// again: it buys all its answers anew. If it fails once more it is mostly alone, and then the blame is exact.
+//
 // # Pages
 //
 // The answer to a GET is a page. The rules for using a kept one are in page_rules.go. A write expires the pages of its

@@ -32,11 +32,17 @@ type Keeper struct {
 	embeddings memory // by embeddingCall.options
 	looks      memory // the GETs with which open attempts have had their new look, without answers
 	purchases  purchases
+	exchanges  exchanges
 	current    atomic.Pointer[process] // nil: none runs
+	last       atomic.Pointer[process] // which may have ended
 }
 
 // BeginProcess is called before a process can make requests.
-func (k *Keeper) BeginProcess(program Program) { k.current.Store(newProcess(program)) }
+func (k *Keeper) BeginProcess(program Program) {
+	p := newProcess(program)
+	k.current.Store(p)
+	k.last.Store(p)
+}
 
 // EndProcess blocks until the answers that a process has left under way are kept.
 func (k *Keeper) EndProcess() {
@@ -46,8 +52,17 @@ func (k *Keeper) EndProcess() {
 	}
 }
 
-// EndTasks forgets what only the attempts at these tasks could use.
-func (k *Keeper) EndTasks(tasks sharding.Run) {
+// Blame notes that records have failed by themselves, and returns the kept answers after which they have, as far as
+// that is known. readRecord may be nil. It returns the JSON of the one record, or nil.
+func (k *Keeper) Blame(failed []*volleyv1.Handout, readRecord func() []byte) []*volleyv1.BlamedAnswer {
+	return k.exchanges.blameAnswers(failed, readRecord)
+}
+
+// ExcuseProcess says that the last process was killed, so that its answers are to blame for no further failure.
+func (k *Keeper) ExcuseProcess() { k.exchanges.excuseProcess(k.last.Load()) }
+
+// EndTasks forgets what only the attempts at these tasks could use. It returns what is for Store.ReportBlame.
+func (k *Keeper) EndTasks(tasks sharding.Run) []*volleyv1.BlamedAnswer {
 	isOver := func(h *volleyv1.Handout) bool {
 		return handout.FirstTask(h) >= tasks.First && handout.FirstTask(h) < tasks.End()
 	}
@@ -55,6 +70,7 @@ func (k *Keeper) EndTasks(tasks sharding.Run) {
 	k.embeddings.forgetHandouts(isOver)
 	k.looks.forgetHandouts(isOver)
 	k.purchases.forgetHandouts(isOver)
+	return k.exchanges.takeBlamed(isOver)
 }
 
 // Hold prepares the stop of a process: it sends no further request, and gets the answers under way. The channel is
@@ -102,8 +118,11 @@ func (k *Keeper) findProcess() *process {
 	return k.current.Load()
 }
 
+// robotsPath is fetched by the worker, and not by the program.
+const robotsPath = "/robots.txt"
+
 // RoundTrip answers a request, with send if it has to. It may change req. k may be nil.
-func (k *Keeper) RoundTrip(req *http.Request, r Request, send Sender) (*http.Response, error) {
+func (k *Keeper) RoundTrip(req *http.Request, r Request, send Sender) (resp *http.Response, err error) {
 	p := k.findProcess()
 	if p == nil {
 		return send(req, nil)
@@ -122,6 +141,10 @@ func (k *Keeper) RoundTrip(req *http.Request, r Request, send Sender) (*http.Res
 	}
 	if p.Handouts != nil {
 		c.caller.Handouts = p.Handouts()
+	}
+	if len(c.caller.GetHandouts()) > 0 && req.URL.Path != robotsPath {
+		c.exchange = k.exchanges.beginExchange(c, req.URL.String())
+		defer func() { k.exchanges.endExchange(c.exchange, err != nil || resp.StatusCode >= http.StatusBadRequest) }()
 	}
 	if p.MayRepeat {
 		c.embedding = parseEmbeddingCall(req.URL.Path, r)

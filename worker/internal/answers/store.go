@@ -16,11 +16,16 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/internal/job/answername"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-const retryPause = 100 * time.Millisecond
+const (
+	retryPause = 100 * time.Millisecond
+	// maxInBlameCall bounds each list in a BlameAnswersRequest.
+	maxInBlameCall = 64
+)
 
 // Store is the client of the coordinator's AnswerService. It is safe for concurrent use.
 type Store struct {
@@ -71,6 +76,7 @@ func (s *Store) takeAnswer(ctx context.Context, c *Call) (keptAnswer, error) {
 		s.Log.Warn("a kept answer is damaged, and is asked for again", "job", c.request.Job, "limit", c.request.Limit, "error", err)
 		return kept, nil
 	}
+	c.keptAs = answername.Of(nameOf(c.digest), taken.GetSealed())
 	kept.answer = answer
 	kept.age = time.Duration(taken.GetAgeMs()) * time.Millisecond
 	kept.inSequence = taken.GetInSequence()
@@ -86,11 +92,27 @@ func (s *Store) putAnswer(ctx context.Context, c *Call, answer *volleyv1.Answer)
 		_, err := service.PutAnswer(ctx, &volleyv1.PutAnswerRequest{Key: keyOf(c), Caller: c.caller, Sealed: sealed, UrlVersion: c.kept.urlVersion, InSequence: c.inSequence})
 		return err
 	})
+	c.keptAs = answername.Of(nameOf(c.digest), sealed)
 	if err != nil && s.warnedJob.Load() != c.request.Job {
 		s.warnedJob.Store(c.request.Job)
 		s.Log.Warn("cannot keep an answer", "job", c.request.Job, "limit", c.request.Limit, "error", err)
 	}
 	return err
+}
+
+// ReportBlame blocks until the coordinator has noted the answers on which records of a job have failed. It only logs a
+// failure, such as that of an older coordinator: their retries then get the same answers.
+func (s *Store) ReportBlame(ctx context.Context, job uint64, blamed []*volleyv1.BlamedAnswer) {
+	for some := range slices.Chunk(blamed, maxInBlameCall) {
+		err := s.callUntilReached(ctx, func(service volleyv1.AnswerServiceClient) error {
+			_, err := service.BlameAnswers(ctx, &volleyv1.BlameAnswersRequest{Job: job, Answers: some})
+			return err
+		})
+		if err != nil {
+			s.Log.Info("cannot note the kept answers on which records have failed", "job", job, "error", err)
+			return
+		}
+	}
 }
 
 func (s *Store) expirePages(ctx context.Context, c *Call, urls []Digest) {
