@@ -121,7 +121,10 @@ func addDetails(ctx context.Context, cfg *Config, r *report) {
 // addBudgetStop says what a job has spent until its stop, and how to go on.
 func addBudgetStop(r *report, job *volleyv1.Job) {
 	r.Bill = bill.DetailedText(job.GetBill().GetTotal())
-	r.Remedy = "what is done stays done: `volley rerun " + cmp.Or(job.GetFlowId(), job.GetId()) + "` continues with a fresh budget; if each run needs more, raise `budget`"
+	r.Remedy = "what is done stays done: `volley rerun " + cmp.Or(job.GetFlowId(), job.GetId()) + "` continues"
+	if !bill.IsAlarmStopReason(job.GetStatusReason()) { // the reason of an alarm has its own remedy
+		r.Remedy += " with a fresh budget; if each run needs more, raise `budget`"
+	}
 	if r.Failure != nil && job.GetFlow() {
 		r.effect = r.Reason
 	}
