@@ -50,6 +50,7 @@ type Call struct {
 	cancel  context.CancelFunc
 	done    chan struct{}
 
+	since    *ending   // when it began
 	exchange *exchange // nil: nothing will be blamed on it
 	keptAs   string    // the name of its answer in the Store; empty: none
 
@@ -226,7 +227,7 @@ func (c *Call) noteAnswer(from origin) {
 	switch {
 	case !c.process.MayRepeat, c.request.Kind == Get, c.request.Kind == Other:
 	case c.embedding == nil:
-		c.keeper.purchases.noteAnswer(c.request, c.caller.GetHandouts(), from)
+		c.keeper.purchases.noteAnswer(c.request, c.keeper.endings.listOpen(c.caller.GetHandouts(), c.since), from)
 	case c.repeatsInputs && from != replayed:
 		c.request.AddToBill(&volleyv1.Bill{Repeated: 1})
 	}

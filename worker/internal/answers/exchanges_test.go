@@ -3,7 +3,9 @@
 package answers
 
 import (
+	"encoding/base64"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -107,5 +109,14 @@ func TestLongValueIsFoundByEitherEnd(t *testing.T) {
 		if got := listQuoting(all, fmt.Appendf(nil, `{"text": %q}`, value)); len(got) != want {
 			t.Errorf("%.20q… of %d bytes: %d found, want %d", body, len(body), len(got), want)
 		}
+	}
+}
+
+func TestPickledItemIsFoundByItsStrings(t *testing.T) {
+	t.Parallel()
+	long := strings.Repeat("a", 256)
+	pickle := "\x80\x04\x8c\x06text 3\x94K\x8cX\x00\x01\x00\x00" + long + "\x94\x87\x94.X\xff\xff\xff\xffa\x8c"
+	if got := listPlainTexts(base64.StdEncoding.EncodeToString([]byte(pickle))); !slices.Equal(got, []string{"text 3", long}) {
+		t.Errorf("got %q", got)
 	}
 }

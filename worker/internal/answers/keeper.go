@@ -33,6 +33,7 @@ type Keeper struct {
 	looks      memory // the GETs with which open attempts have had their new look, without answers
 	purchases  purchases
 	exchanges  exchanges
+	endings    endings
 	current    atomic.Pointer[process] // nil: none runs
 	last       atomic.Pointer[process] // which may have ended
 }
@@ -66,6 +67,7 @@ func (k *Keeper) EndTasks(tasks sharding.Run) []*volleyv1.BlamedAnswer {
 	isOver := func(h *volleyv1.Handout) bool {
 		return handout.FirstTask(h) >= tasks.First && handout.FirstTask(h) < tasks.End()
 	}
+	k.endings.addEnding(isOver)
 	k.memory.forgetHandouts(isOver)
 	k.embeddings.forgetHandouts(isOver)
 	k.looks.forgetHandouts(isOver)
@@ -128,6 +130,7 @@ func (k *Keeper) RoundTrip(req *http.Request, r Request, send Sender) (resp *htt
 		return send(req, nil)
 	}
 	c := &Call{keeper: k, process: p, request: r, client: req.Context(), caller: &volleyv1.Caller{Job: r.Job, Call: rand.Uint64()}, done: make(chan struct{})}
+	c.since = k.endings.markNow()
 	var from source
 	switch {
 	case r.Keeping != nil:

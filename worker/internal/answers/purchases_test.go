@@ -3,7 +3,9 @@
 package answers
 
 import (
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/volley-batch/volley/internal/job/bill"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -51,4 +53,20 @@ func TestRepeatsThatWouldPayAreSpared(t *testing.T) {
 			t.Errorf("%s: spares unpaid records %t, a retry %t", name, sparesUnpaid, sparesRetry)
 		}
 	}
+}
+
+func TestRetryRepeatsNoCallThatHasOutlivedItsAttempt(t *testing.T) {
+	t.Parallel()
+	withBench(t, Write, func(b *bench) {
+		var repeated atomic.Uint64
+		b.request.AddToBill = func(delta *volleyv1.Bill) { repeated.Add(delta.GetRepeated()) }
+		b.request.Keeping = nil
+		time.AfterFunc(answerTime/2, func() { b.keeper.EndTasks(sharding.Run{Count: 1}) })
+		b.expect("1", 1)
+		b.restart()
+		b.expect("2", 2)
+		if repeated.Load() > 0 {
+			t.Error("the retry's call counts as paid twice")
+		}
+	})
 }

@@ -4,6 +4,8 @@ package answers
 
 import (
 	"bytes"
+	"encoding/base64"
+	"encoding/binary"
 	"encoding/json"
 	"encoding/json/jsontext"
 	"net/url"
@@ -83,12 +85,40 @@ func listQuotes(record []byte) (quotes []quote) {
 		if isName || (token.Kind() != '"' && token.Kind() != '0') {
 			continue
 		}
-		if value := strings.TrimSpace(token.String()); len(value) > quoteBytes {
-			quotes = append(quotes, quote{text: value[:quoteBytes], isStart: true}, quote{text: value[len(value)-quoteBytes:], isEnd: true})
-		} else if value != "" {
-			quotes = append(quotes, quote{value, true, true})
+		for _, value := range listPlainTexts(token.String()) {
+			value = strings.TrimSpace(value)
+			if len(value) > quoteBytes {
+				quotes = append(quotes, quote{text: value[:quoteBytes], isStart: true}, quote{text: value[len(value)-quoteBytes:], isEnd: true})
+			} else if value != "" {
+				quotes = append(quotes, quote{value, true, true})
+			}
 		}
 	}
+}
+
+// listPlainTexts returns a value itself, or the strings in it if it is a pickle in base64, as the Python package makes of an
+// item that is no JSON. It only looks for the two opcodes of strings, each followed by that which memoizes.
+func listPlainTexts(value string) (texts []string) {
+	const protocol, shortString, longString, memoize = 0x80, 0x8c, 'X', 0x94
+	pickle, err := base64.StdEncoding.DecodeString(value)
+	if err != nil || len(pickle) == 0 || pickle[0] != protocol {
+		return []string{value}
+	}
+	for at := 0; at+1 < len(pickle); at++ {
+		start := at + 2
+		size := int(pickle[at+1])
+		if pickle[at] == longString && at+5 < len(pickle) {
+			start = at + 5
+			size = int(binary.LittleEndian.Uint32(pickle[at+1:]))
+		} else if pickle[at] != shortString {
+			continue
+		}
+		if end := start + size; end < len(pickle) && pickle[end] == memoize {
+			texts = append(texts, string(pickle[start:end]))
+			at = end
+		}
+	}
+	return texts
 }
 
 // isIn does not take "item 3" for a part of "item 31".
