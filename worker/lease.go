@@ -56,6 +56,7 @@ func (l *lease) setJob(j *job) {
 	l.job = j
 	l.need = j.taskNeed()
 	l.HasMetric = j.metric
+	l.MostlyWaits = j.IsCrawl()
 	if j.Spec.GetCompanion() != nil {
 		l.need = resources{}
 	}

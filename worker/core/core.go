@@ -560,7 +560,9 @@ func (c *Core[T]) Finish(l *Lease[T], t *Task, r *Result) (succeeded bool) {
 		n.addResult(t.First, t.Count, r, l.HasMetric)
 	}
 	c.finished += t.Count
-	if !succeeded || c.unstarted < c.pace.lowWater || !l.isActive() && !passedOn {
+	runsLow := c.unstarted < c.pace.lowWater && !l.isPatient()
+	isDone := !l.isActive() && !passedOn
+	if !succeeded || runsLow || isDone {
 		c.setUrgent()
 	}
 	return succeeded

@@ -358,6 +358,35 @@ func TestReportDue(t *testing.T) {
 	}
 }
 
+func TestEndsOfWaitingTasksShareAReport(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		mostlyWaits bool
+		running     uint64
+		outcome     volleyv1.Outcome
+		isUrgent    bool
+	}{
+		"many tasks that wait":    {mostlyWaits: true, running: 20},
+		"few of them":             {mostlyWaits: true, running: 4, isUrgent: true},
+		"one of them fails":       {mostlyWaits: true, running: 20, outcome: volleyv1.Outcome_OUTCOME_FAILED, isUrgent: true},
+		"many tasks that compute": {running: 20, isUrgent: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorker(t)
+			l := w.grant(1, 0, 0, tt.running)
+			l.MostlyWaits = tt.mostlyWaits
+			var last *core.Task
+			for range tt.running {
+				last = w.start(l, 1)
+			}
+			w.NoteCut(began, int(tt.running))
+			w.Finish(l, last, &core.Result{Outcome: tt.outcome})
+			expect(t, "due at once", tt.isUrgent, w.ReportDue(began, false) <= 0)
+		})
+	}
+}
+
 func BenchmarkTask(b *testing.B) {
 	w := newWorker(b)
 	l := w.grant(1, 0, 0, 1<<40)

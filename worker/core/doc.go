@@ -47,7 +47,8 @@
 //
 // A report costs the coordinator a durable batch. One is due at once when a task has failed, a
 // lease is done and none is queued for its slot, indexes were handed back, or the waiting tasks will
-// last less than 20 ms (a quarter of the interval, if that is more). Otherwise it is due when none is
+// last less than 20 ms (a quarter of the interval, if that is more) and the lease is not patient
+// (isPatient in lease.go). Otherwise it is due when none is
 // unacknowledged and the last one is as old as the interval, or when the oldest news is.
 // The coordinator sets the interval, see scheduler.ReportEvery; until then it is 10 ms. Without a session
 // reports are due ten times a second, for the disk. `started` names only tasks that still run when the

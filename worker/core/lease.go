@@ -15,6 +15,8 @@ type Lease[T any] struct {
 	Data T
 	// HasMetric is set by the driver if the job has a metric: results then carry that column.
 	HasMetric bool
+	// MostlyWaits is set by the driver if the tasks wait for servers, so that a slot can spare a report interval.
+	MostlyWaits bool
 
 	id       uint64
 	priority int32
@@ -73,6 +75,12 @@ func (l *Lease[T]) HasFreeSlot() bool { return len(l.tasks)-l.overlapping < l.pa
 
 // EndOverlap goes with the Finish of a task that leaves others in its slot.
 func (l *Lease[T]) EndOverlap() { l.overlapping-- }
+
+// minPatientTasks is how many tasks a lease must have left for an idle slot to matter little.
+const minPatientTasks = 8
+
+// isPatient reports whether the end of a task can wait for the next report, although no other waits for its slot.
+func (l *Lease[T]) isPatient() bool { return l.MostlyWaits && len(l.tasks) >= minPatientTasks }
 
 // isActive reports whether a task of the lease waits or runs.
 func (l *Lease[T]) isActive() bool { return l.unstarted > 0 || len(l.tasks) > 0 }

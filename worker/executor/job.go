@@ -112,6 +112,9 @@ func (j *Job) encode() ([]byte, error) {
 	return proto.Marshal(&volleyv1.WorkerJob{Job: j.Number, JobId: j.ID, Spec: j.Spec, Size: j.Size, User: j.user, UnixAccount: j.accountName})
 }
 
+// IsCrawl reports whether its tasks fetch pages under a limit for each site. j may be nil.
+func (j *Job) IsCrawl() bool { return j != nil && j.crawlLimit != "" }
+
 // SetSecrets stores the secrets of m. Only the first call counts; calls must not overlap.
 func (j *Job) SetSecrets(m *volleyv1.WorkerJob) {
 	select {

@@ -244,6 +244,8 @@ func (m *mapTask) newTracker() error {
 	if m.spec.GetGrow() != nil {
 		task.GrowColumns, task.AddedRecord = m.spec.GetData().GetColumns(), t.AddedRecord
 	}
+	isOnePage := t.job.IsCrawl() && records.Count(runs) == 1
+	task.EndsWithAnswer = isOnePage && m.spec.GetServe() && !task.HasOutputs
 	if prep.FetchesObjects() {
 		task.FetchDir = fetchDirName
 	}

@@ -111,7 +111,11 @@ func (ts *warmTasks) takeShare(r *Result, n uint64) {
 	if s.warm != nil {
 		s.sock.TakeReport(&ts.notes.report)
 		ts.addStageTimes(s.warm.session.TakeStageTimes())
-		ts.addUsage(s.warm.usage.measure(int(s.warm.pid.Load())))
+		pause := usagePause
+		if t.job.IsCrawl() {
+			pause = crawlUsagePause
+		}
+		ts.addUsage(s.warm.usage.measure(int(s.warm.pid.Load()), pause))
 	}
 	all := Result{Duration: now.Sub(ts.since)}
 	if r.Outcome != volleyv1.Outcome_OUTCOME_DEVICE_FAILED {

@@ -12,6 +12,9 @@ import (
 // steps of this size, and shorter tasks would notice the tens of microseconds that a measurement takes.
 const usagePause = 10 * time.Millisecond
 
+// crawlUsagePause replaces it in a crawl, whose tasks take long but compute little.
+const crawlUsagePause = 500 * time.Millisecond
+
 // warmUsage divides what the process of a warm program uses among its tasks. Each gets the CPU time since the
 // last measurement, so the first has that of loading, and the peak of memory since the start of the process. It
 // belongs to the goroutine of the slot.
@@ -22,9 +25,9 @@ type warmUsage struct {
 }
 
 // measure returns the share of a task that ends while the process runs on. pid is 0 if it is not known yet.
-func (u *warmUsage) measure(pid int) (cpuTime time.Duration, peakBytes int64) {
+func (u *warmUsage) measure(pid int, pause time.Duration) (cpuTime time.Duration, peakBytes int64) {
 	now := time.Now()
-	if pid == 0 || now.Sub(u.measuredAt) < usagePause {
+	if pid == 0 || now.Sub(u.measuredAt) < pause {
 		return 0, u.peakBytes
 	}
 	u.measuredAt = now

@@ -70,6 +70,9 @@ type Task struct {
 	HasOutputs bool `json:",omitempty"`
 	// InParts: its rows are in Parquet files, see Tracker.DoneInPart.
 	InParts bool `json:",omitempty"`
+	// EndsWithAnswer: the task ends with its one answer, so that would be in the spool about as soon as in a file of
+	// its own. It is not written ahead.
+	EndsWithAnswer bool `json:"-"`
 }
 
 // Failure is a record that has failed.
@@ -523,6 +526,9 @@ func (t *Tracker) sendReport() {
 }
 
 func (t *Tracker) flush() error {
+	if t.task.EndsWithAnswer {
+		return nil
+	}
 	t.frameAnswers()
 	return t.log.flush()
 }

@@ -52,6 +52,21 @@ func TestWholeTaskReportsRecordsAtItsEnd(t *testing.T) {
 	}
 }
 
+func TestAnswerThatEndsItsTaskGetsNoFile(t *testing.T) {
+	t.Parallel()
+	for _, endsWithAnswer := range []bool{false, true} {
+		f := newFixture(t, numbered(1), Task{EndsWithAnswer: endsWithAnswer})
+		f.tracker.Done(0, []byte("{}"))
+		if err := f.tracker.Flush(); err != nil {
+			t.Fatal(err)
+		}
+		if path := f.tracker.Close(); (path == "") != endsWithAnswer {
+			t.Errorf("with EndsWithAnswer %t its file is %q", endsWithAnswer, path)
+		}
+		f.expect("{}")
+	}
+}
+
 // TestRecover kills the worker in the second process of a search, at each length of its write-ahead file.
 func TestRecover(t *testing.T) {
 	t.Parallel()
