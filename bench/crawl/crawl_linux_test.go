@@ -62,13 +62,15 @@ func BenchmarkCrawl(b *testing.B) {
 // measureCrawls runs the command that prepare returns for a folder with start.csv.
 func measureCrawls(b *testing.B, pages int, prepare func(dir string) *exec.Cmd) {
 	for b.Loop() {
-		sites, dir := startSites(b, *siteCount, pages), b.TempDir()
+		sites := startSites(b, *siteCount, pages)
+		dir := b.TempDir()
 		lines := []string{"url"}
 		for _, s := range sites {
 			lines = append(lines, s.origin+"/page/0")
 		}
 		writeFile(b, filepath.Join(dir, "start.csv"), strings.Join(lines, "\n")+"\n")
-		cmd, began := prepare(dir), time.Now()
+		cmd := prepare(dir)
+		began := time.Now()
 		reportUsage(b, measureCommand(b, cmd), pages*len(sites))
 		reportSites(b, sites, began, time.Since(began))
 	}

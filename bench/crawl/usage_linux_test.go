@@ -38,7 +38,8 @@ func measureCommand(b *testing.B, cmd *exec.Cmd) (u usage) {
 	if err := cmd.Start(); err != nil {
 		b.Fatal(err)
 	}
-	pid, exited := cmd.Process.Pid, make(chan struct{})
+	pid := cmd.Process.Pid
+	exited := make(chan struct{})
 	go func() {
 		defer close(exited)
 		for unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil) == unix.EINTR { //nolint:errorlint // a bare errno
@@ -62,7 +63,8 @@ func measureCommand(b *testing.B, cmd *exec.Cmd) (u usage) {
 }
 
 func (u *usage) sampleMemory(root int) {
-	tree, sum := []int{root}, 0
+	tree := []int{root}
+	sum := 0
 	for n := 0; n < len(tree); n++ {
 		tree = append(tree, listChildren(tree[n])...)
 		sum += readProportionalKiB(tree[n])
@@ -96,7 +98,8 @@ func readProportionalKiB(pid int) (size int) {
 }
 
 func readOwnCPU(pid int) time.Duration {
-	const userField, systemField = 11, 12 // after the name
+	const userField = 11   // after the name
+	const systemField = 12 // after the name
 	stat := readProcFile(fmt.Sprintf("/proc/%d/stat", pid))
 	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
 	user, _ := strconv.Atoi(fields[userField])

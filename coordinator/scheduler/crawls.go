@@ -16,7 +16,8 @@ import (
 
 const (
 	// A task is granted so long before its permit. A site loses some of its rate if its tasks take longer to ask.
-	warmLead, commandLead = 100 * time.Millisecond, time.Second
+	warmLead    = 100 * time.Millisecond
+	commandLead = time.Second
 	// tableCheckEvery is how often a job is looked at while its sites are being read.
 	tableCheckEvery = 5 * time.Millisecond
 )
@@ -45,7 +46,8 @@ func (cs *crawls) begin(s *state.State, lag time.Duration) {
 		return
 	}
 	for _, id := range slices.Sorted(maps.Keys(cs.byJob)) {
-		c, j := cs.byJob[id], s.Job(id)
+		c := cs.byJob[id]
+		j := s.Job(id)
 		if j != nil && j.Live() && j.Spec == c.spec {
 			cs.update(s, j, c)
 			continue

@@ -96,7 +96,8 @@ func (s *cookieStore) mergeCookies(own, sessions []string, page *url.URL) []stri
 	own = slices.Clone(own)
 	var stored []string
 	for _, session := range sessions {
-		e, earlier := s.jars[jarKey{session, sitename.Of(page)}], stored
+		e := s.jars[jarKey{session, sitename.Of(page)}]
+		earlier := stored
 		if e == nil {
 			continue
 		}

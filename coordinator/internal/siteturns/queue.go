@@ -117,7 +117,8 @@ func (q *Queue) noteEndedTasks(tasks Tasks) {
 	mayHaveEnded := tasks.Leased != uint64(len(q.granted))
 	kept := q.granted[:0]
 	for _, g := range q.granted { // the oldest first, so a task that hangs is outweighed by later ones that end
-		s, isLong := q.siteOf(g.task), q.now-g.at > q.lead+slowAfter
+		s := q.siteOf(g.task)
+		isLong := q.now-g.at > q.lead+slowAfter
 		if mayHaveEnded {
 			g.lease = tasks.LeaseOf(uint64(g.task), g.lease)
 		}

@@ -52,9 +52,11 @@ const fakeStart = time.Hour
 
 func newFakeCrawl(sites []fakeSite) *fakeCrawl {
 	c := &fakeCrawl{sites: map[string]*fakeSite{}, now: fakeStart, running: map[uint64]fakeTask{}}
-	table, grows := NewTable(), false
+	table := NewTable()
+	grows := false
 	for n := range sites {
-		s, listed := &sites[n], sites[n].pages
+		s := &sites[n]
+		listed := sites[n].pages
 		s.nextPermit = c.now + s.pausedFor
 		s.isInUse = s.pausedFor > 0
 		if s.isChain {
@@ -96,7 +98,8 @@ func (c *fakeCrawl) grant(slots int, accept func(uint64) bool) (tasks []uint64) 
 	free := uint64(slots - len(c.running))
 	for task := range c.queue.Take(Room{Slots: uint64(slots), Free: free, Accept: accept}, free).All() {
 		c.ready.Remove(task)
-		s, permitAt := c.sites[c.queue.table.SiteOf(task)], c.now
+		s := c.sites[c.queue.table.SiteOf(task)]
+		permitAt := c.now
 		if !s.isCached {
 			permitAt = max(s.nextPermit, c.now)
 			s.nextPermit = permitAt + s.spacing
