@@ -44,6 +44,7 @@ type notedGet struct {
 
 	isRepeated    bool
 	wasInSequence bool // in an earlier try
+	isOver        bool // the tasks of handouts have ended
 }
 
 func (g *notedGet) isOfTry(now []*volleyv1.Handout) bool {
@@ -77,6 +78,7 @@ func (h *getHistory) noteRequest(c *Call, req *http.Request) (g *notedGet, isRep
 	}
 	g.handouts = now
 	g.isRepeated = isRepeat
+	g.isOver = false
 	if h.newer == nil || len(h.newer) == maxNotedGets {
 		h.older = h.newer
 		h.newer = map[Digest]*notedGet{}
@@ -100,10 +102,27 @@ func (h *getHistory) addRecent(g *notedGet) {
 		g.previousOpener = []Digest{previous.request}
 	}
 	if len(h.recent) == maxRecentGets {
-		h.recent[0].clues = nil
+		oldest := h.recent[0]
+		oldest.clues = nil
 		h.recent = h.recent[1:]
+		if oldest.isOver && h.newer[oldest.request] == oldest {
+			delete(h.newer, oldest.request)
+		}
 	}
 	h.recent = append(h.recent, g)
+}
+
+// endHandouts marks the last GETs if no try can repeat them any more. Otherwise a crawler would keep one for each page.
+func (h *getHistory) endHandouts(isOver func(*volleyv1.Handout) bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	goesOn := func(of *volleyv1.Handout) bool { return !isOver(of) }
+	for _, g := range slices.Backward(h.recent) {
+		if g.isOver {
+			return
+		}
+		g.isOver = len(g.handouts) > 0 && !slices.ContainsFunc(g.handouts, goesOn)
+	}
 }
 
 // noteEarlierSequence notes that the kept page of a GET is marked as part of a sequence.

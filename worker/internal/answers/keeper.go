@@ -72,6 +72,9 @@ func (k *Keeper) EndTasks(tasks sharding.Run) []*volleyv1.BlamedAnswer {
 	k.embeddings.forgetHandouts(isOver)
 	k.looks.forgetHandouts(isOver)
 	k.purchases.forgetHandouts(isOver)
+	if p := k.findProcess(); p != nil {
+		p.gets.endHandouts(isOver)
+	}
 	return k.exchanges.takeBlamed(isOver)
 }
 

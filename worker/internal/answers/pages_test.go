@@ -290,6 +290,23 @@ func TestEachAttemptHasOneNewLook(t *testing.T) {
 	s.expect("101", "/item")
 }
 
+func TestPagesOfEndedTasksAreForgotten(t *testing.T) {
+	t.Parallel()
+	const pages = maxRecentGets + 100
+	for hasEnded, want := range map[bool]int{false: pages, true: maxRecentGets} {
+		s := newSite(t, nil)
+		for page := range pages {
+			s.expect("100", "/item?n="+strconv.Itoa(page))
+			if hasEnded {
+				s.keeper.EndTasks(sharding.Run{Count: 1})
+			}
+		}
+		if got := len(s.keeper.findProcess().gets.newer); got != want {
+			t.Errorf("tasks have ended: %t; %d GETs are remembered, want %d", hasEnded, got, want)
+		}
+	}
+}
+
 func TestRulesForAKeptPage(t *testing.T) {
 	t.Parallel()
 	unset := &volleyv1.AnswerKeeping{}
