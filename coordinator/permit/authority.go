@@ -384,7 +384,7 @@ func (a *Authority) Grant(now clock.Moment, unix int64) (answers map[Source]*vol
 		if l.waitingRequests == 0 {
 			continue
 		}
-		for _, key := range slices.Sorted(maps.Keys(l.keys)) {
+		for _, key := range l.listAskedKeys() {
 			if k := l.keys[key]; k.queue.n > 0 {
 				k.update(now, unix)
 				sooner(a.serveQueue(now, k))

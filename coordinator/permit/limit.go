@@ -536,6 +536,17 @@ func (l *limit) forKey(name string) *limit {
 	return k
 }
 
+// listAskedKeys returns the keys that requests wait for, sorted. They are few among those of a crawl.
+func (l *limit) listAskedKeys() (names []string) {
+	for name, k := range l.keys {
+		if k.waitingRequests > 0 {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // checkKey returns an error if a key is missing, unexpected or too long.
 func (l *limit) checkKey(key string) error {
 	switch n := len(key); {

@@ -34,6 +34,8 @@ type graph struct {
 	records []*node
 	found   []string
 	bytes   int // of all added records
+	// reached is the one node of all records that are found without maxDepth, since there is nothing to tell them apart.
+	reached node
 	// sawAdd: a row has had rows.AddKey. overflowed: a record was left out because the job is full.
 	sawAdd, overflowed bool
 }
@@ -77,6 +79,11 @@ func (g *graph) addRow(e rows.Entry) {
 			g.overflowed = true
 			continue
 		}
+		if to == nil && g.bounds.MaxDepth == nil && from.depth != unreached {
+			g.nodes[id] = &g.reached
+			g.appendRecord(&g.reached, strings.Clone(fields))
+			continue
+		}
 		if to == nil {
 			to = &node{leftOut: strings.Clone(fields), depth: unreached} // a copy, or it would keep the whole row
 			g.nodes[id] = to
@@ -117,9 +124,15 @@ func (g *graph) addToJob(n *node) {
 	case g.isFull():
 		g.overflowed = true
 	default:
-		g.records, g.found, g.bytes = append(g.records, n), append(g.found, n.leftOut), g.bytes+len(n.leftOut)
+		g.appendRecord(n, n.leftOut)
 		n.leftOut = ""
 	}
+}
+
+func (g *graph) appendRecord(n *node, fields string) {
+	g.records = append(g.records, n)
+	g.found = append(g.found, fields)
+	g.bytes += len(fields)
 }
 
 func (g *graph) isFull() bool {

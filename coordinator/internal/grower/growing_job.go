@@ -21,6 +21,9 @@ const (
 	// The pause after an error doubles from firstPause to longestPause.
 	firstPause   = 100 * time.Millisecond
 	longestPause = time.Minute
+	// While a job has plentyOfTasks ready, its rows gather for gatherTime, since each reading costs a durable entry.
+	plentyOfTasks = 256
+	gatherTime    = 50 * time.Millisecond
 )
 
 // growingJob reads the rows of one job. Its last fields belong to the goroutine of run.
@@ -35,6 +38,8 @@ type growingJob struct {
 	cursor jobresults.RowCursor
 	// size and reruns are those of the job in the state.
 	size, reruns uint64
+	// hasPlenty: it had plentyOfTasks at the last reading.
+	hasPlenty bool
 }
 
 // run adds records until ctx ends.
@@ -48,6 +53,9 @@ func (j *growingJob) run(ctx context.Context) {
 			continue
 		}
 		backoff.Reset()
+		if j.hasPlenty {
+			_ = clock.Sleep(ctx, gatherTime) // the loop ends with ctx
+		}
 		select {
 		case <-j.hasNewRows:
 		case <-ctx.Done():
@@ -66,6 +74,7 @@ func (j *growingJob) readNewRows(ctx context.Context) error {
 	)
 	err := jobresults.ViewEarlierJob(ctx, j.grower.engine, j.id, func(job *state.Job) {
 		awaited, size, growth, earlier, chunks = job.AwaitsRecords(), job.Size, job.Growth(), job.EarlierRows(), job.RowChunks()
+		j.hasPlenty = job.Ready() >= plentyOfTasks
 	})
 	if err != nil || !awaited {
 		return err

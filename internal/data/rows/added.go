@@ -36,8 +36,13 @@ func AddedRecords(row []byte, columns []string) ([]string, error) {
 		return nil, fmt.Errorf("has %q: %.60s, which is not a list of records", AddKey, list)
 	}
 	records := AppendElements([]string{}, list)
+	start := startOfBareRecord(columns)
 	for n, element := range records {
-		records[n] = asRecord(element, columns)
+		records[n] = asRecord(element, start)
+		isPlainText := start != "" && element[0] == '"' && element != `""`
+		if isPlainText && len(records[n]) <= MaxAddedRecord { // as nearly each link is
+			continue
+		}
 		if err := checkAddedRecord(records[n], columns); err != nil {
 			return nil, fmt.Errorf("adds %.60s, which %w", element, err)
 		}
@@ -45,13 +50,21 @@ func AddedRecords(row []byte, columns []string) ([]string, error) {
 	return records, nil
 }
 
-// asRecord turns a bare value into a record, if there is one column.
-func asRecord(element string, columns []string) string {
-	if len(columns) != 1 || element[0] == '{' || element[0] == '[' {
-		return element
+// startOfBareRecord returns what precedes the value in a record with one column; empty: there are several.
+func startOfBareRecord(columns []string) string {
+	if len(columns) != 1 {
+		return ""
 	}
 	key, _ := json.Marshal(columns[0]) // a text cannot fail
-	return "{" + string(key) + ":" + element + "}"
+	return "{" + string(key) + ":"
+}
+
+// asRecord turns a bare value into a record. start is the result of startOfBareRecord.
+func asRecord(element, start string) string {
+	if start == "" || element[0] == '{' || element[0] == '[' {
+		return element
+	}
+	return start + element + "}"
 }
 
 // DropLongRecords returns a row without the added records that are larger than MaxAddedRecord; nil: it has none.
@@ -65,7 +78,8 @@ func DropLongRecords(row []byte, columns []string) []byte {
 	for n, m := range members {
 		if Unquote(m.Key) == AddKey && m.Value[0] == '[' {
 			all := AppendElements(nil, m.Value)
-			short := slices.DeleteFunc(all, func(element string) bool { return len(asRecord(element, columns)) > MaxAddedRecord })
+			start := startOfBareRecord(columns)
+			short := slices.DeleteFunc(all, func(element string) bool { return len(asRecord(element, start)) > MaxAddedRecord })
 			dropped += len(all) - len(short)
 			m.Value = "[" + strings.Join(short, ",") + "]"
 		}
