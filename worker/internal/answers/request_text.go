@@ -99,7 +99,12 @@ func listQuotes(record []byte) (quotes []quote) {
 // listPlainTexts returns a value itself, or the strings in it if it is a pickle in base64, as the Python package makes of an
 // item that is no JSON. It only looks for the two opcodes of strings, each followed by that which memoizes.
 func listPlainTexts(value string) (texts []string) {
-	const protocol, shortString, longString, memoize = 0x80, 0x8c, 'X', 0x94
+	const (
+		protocol    = 0x80
+		shortString = 0x8c
+		longString  = 'X'
+		memoize     = 0x94
+	)
 	pickle, err := base64.StdEncoding.DecodeString(value)
 	if err != nil || len(pickle) == 0 || pickle[0] != protocol {
 		return []string{value}
