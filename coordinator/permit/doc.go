@@ -85,6 +85,7 @@
 // So about a hundred calls are in flight under a small budget, four at its end, and any number under a large one. If no
 // answer costs more than 1 % of the budget or than its margin, the budget is passed by at most 5 %, in whatever order
 // and sizes answers come. A forecast from the sizes so far could not promise that, since they may change in mid-run.
+// A seeded test checks it with the code of the workers (TestBudgetHoldsForAnswersOfAnySize in test/agree).
 //
 // Whether answers stay below 1 % is unknown at first. So a class of calls begins with two in flight, and each measured
 // answer allows two more (countTrusted in call_class.go). A guess stops no run: what the class has cost lately stands in for it.

@@ -343,7 +343,7 @@ var layers = []layer{
 	{folder: "worker/checkpoint", allow: []string{"proto", "internal", "worker/internal/folderlog"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/spot", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/internal/answers", allow: []string{"proto", "sharding", "internal"}, reason: "it keeps responses, and knows neither permits nor tasks"},
-	{folder: "worker/limit", allow: []string{"proto", "internal", "worker/internal/robots", "worker/internal/tokenmeter", "worker/internal/answers"}, tests: []string{"coordinator/permit"}, apart: true, reason: "one concern each: the agent wires them"},
+	{folder: "worker/limit", allow: []string{"proto", "internal", "worker/internal/robots", "worker/internal/tokenmeter", "worker/internal/answers"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "cmd/internal/usualwords", allow: []string{"sharding", "internal", "internal/job/batchscript", "internal/job/jobfile"}, reason: "words in, words out; it asks the loader for its keys, and runs no command"},
 	{folder: "cmd/internal/packagediff", allow: []string{"proto", "sharding", "internal", "internal/job/pyenv"}, reason: "a spec and the disk in, changes out; it makes no call"},
 	{
@@ -448,7 +448,7 @@ var layers = []layer{
 		reason: "the server wires the coordinator; workers and clients reach it through the wire only",
 	},
 	{
-		folder: "test/agree", tests: []string{"proto", "internal", "client", "worker", "coordinator", "coordinator/state", "coordinator/engine", "coordinator/dispatch"},
+		folder: "test/agree", tests: []string{"proto", "internal", "client", "worker", "worker/limit", "coordinator/permit", "coordinator", "coordinator/state", "coordinator/engine", "coordinator/dispatch"},
 		reason: "it holds coordinator and worker against each other from outside, as they are",
 	},
 	{

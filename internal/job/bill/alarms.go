@@ -3,8 +3,6 @@
 package bill
 
 import (
-	"strings"
-
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -48,4 +46,4 @@ func AlarmStopReason(f *volleyv1.Finding) string {
 }
 
 // IsAlarmStopReason reports whether a status reason is from AlarmStopReason.
-func IsAlarmStopReason(reason string) bool { return strings.HasPrefix(reason, why.StoppedAtAlarm) }
+func IsAlarmStopReason(reason string) bool { return why.IsStoppedAtAlarm(reason) }

@@ -55,8 +55,11 @@ const StoppedAtAlarm = "Stopped the run because "
 
 // IsStoppedAtBudget reports whether a status reason begins with StoppedAtBudget or StoppedAtAlarm.
 func IsStoppedAtBudget(status string) bool {
-	return strings.HasPrefix(status, StoppedAtBudget) || strings.HasPrefix(status, StoppedAtAlarm)
+	return strings.HasPrefix(status, StoppedAtBudget) || IsStoppedAtAlarm(status)
 }
+
+// IsStoppedAtAlarm reports whether a status reason begins with StoppedAtAlarm.
+func IsStoppedAtAlarm(status string) bool { return strings.HasPrefix(status, StoppedAtAlarm) }
 
 // Plain is a status reason in plain words.
 func Plain(status string) string {

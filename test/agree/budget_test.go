@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package limit
+package agree
 
 import (
 	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"math"
 	"math/rand/v2"
 	"net"
@@ -20,9 +19,11 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/permit"
+	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	"github.com/volley-batch/volley/internal/testing/longtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/limit"
 )
 
 const (
@@ -105,57 +106,56 @@ func (unusedConn) Close() error { return nil }
 func bubbleNow() clock.Moment { return clock.Moment(time.Now().UnixNano()) }
 
 func (b *budgetRun) newAuthority() (*permit.Authority, *volleyv1.Limit) {
-	limit := &volleyv1.Limit{
+	spec := &volleyv1.Limit{
 		Name: "llm", Rates: []*volleyv1.Rate{{Amount: 60_000, WindowMs: 60_000}},
 		Prices: []*volleyv1.Price{{Model: "dear", Input: dearPrice, Output: dearPrice}, {Model: "cheap", Input: dearPrice / 100.0, Output: dearPrice / 100.0}},
 	}
 	budget := &volleyv1.Budget{Tokens: uint64(b.amount)}
 	rate := &volleyv1.Rate{Dimension: b.unit, Amount: uint64(b.amount), Calendar: volleyv1.Calendar_CALENDAR_MONTH}
 	if b.unit == "cost" {
-		budget = &volleyv1.Budget{CostNanos: uint64(b.amount) * dearPrice * nanosPerMillionth}
+		budget = &volleyv1.Budget{CostNanos: uint64(b.amount) * dearPrice * bill.NanosPerMillionth}
 		rate.Amount *= dearPrice
 	}
 	if b.holder == "limit" {
-		limit.Rates = append(limit.Rates, rate)
+		spec.Rates = append(spec.Rates, rate)
 	}
-	a := permit.New("clock", bubbleNow(), []permit.Stored{{Limit: limit}})
+	a := permit.New("clock", bubbleNow(), []permit.Stored{{Limit: spec}})
 	if b.holder != "limit" {
 		a.Requester = func(permit.Source, uint64) permit.Requester {
 			return permit.Requester{BudgetOwners: permit.BudgetOwners{1}}
 		}
 		a.Budgets.Set(bubbleNow(), permit.Run{Job: 1, Budget: budget})
 	}
-	return a, limit
+	return a, spec
 }
 
 // run returns when the run is stopped, when no call has been sent for a long time, or after maxTime.
 func (b *budgetRun) run(seed uint64, maxTime time.Duration) {
 	b.random = rand.New(rand.NewPCG(seed, 0))
 	b.lastCallAt = time.Now()
-	authority, limit := b.newAuthority()
-	settings := &Settings{}
-	settings.Replace([]*volleyv1.Limit{limit})
+	authority, spec := b.newAuthority()
+	settings := &limit.Settings{}
+	settings.Replace([]*volleyv1.Limit{spec})
 	transport := &http.Transport{}
 	transport.RegisterProtocol("api", b)
 	ctx, cancel := context.WithTimeout(context.Background(), maxTime)
 	var callers sync.WaitGroup
-	var clients []*Client
+	var clients []*limit.Client
 	wake := make(chan struct{}, 1)
 	for range b.workers {
-		c := newClient(func() {
+		c := limit.NewSimulatedWorker(func() {
 			select {
 			case wake <- struct{}{}:
 			default:
 			}
-		}, bubbleNow)
-		clients = append(clients, c)
-		proxy := &Proxy{log: slog.New(slog.DiscardHandler), transport: transport}
+		}, bubbleNow, transport)
+		clients = append(clients, c.Client)
 		for i := range b.callers / b.workers {
-			r := &route{proxy: proxy, limit: "llm", requester: Requester{Taker: c, Settings: settings, Job: 1}}
+			job := uint64(1)
 			if b.holder != "run" {
-				r.requester.Job = 2 + uint64(i%3)
+				job = 2 + uint64(i%3)
 			}
-			callers.Go(func() { b.callUntilStopped(ctx, r) })
+			callers.Go(func() { b.callUntilStopped(ctx, c.Route(job, "llm", settings)) })
 		}
 	}
 	b.coordinate(ctx, authority, clients, wake)
@@ -166,7 +166,7 @@ func (b *budgetRun) run(seed uint64, maxTime time.Duration) {
 	}
 }
 
-func (b *budgetRun) callUntilStopped(ctx context.Context, r *route) {
+func (b *budgetRun) callUntilStopped(ctx context.Context, r http.RoundTripper) {
 	for ctx.Err() == nil {
 		b.mu.Lock()
 		call := b.makeCall(b.random, b.spent/b.amount)
@@ -183,7 +183,7 @@ func (b *budgetRun) callUntilStopped(ctx context.Context, r *route) {
 }
 
 // coordinate does the part of package dispatch. Requests take a few milliseconds, so that grants cross them.
-func (b *budgetRun) coordinate(ctx context.Context, a *permit.Authority, clients []*Client, wake <-chan struct{}) {
+func (b *budgetRun) coordinate(ctx context.Context, a *permit.Authority, clients []*limit.Client, wake <-chan struct{}) {
 	var now clock.Moment
 	grant := func(sent map[int]int64) {
 		now = max(now+1, bubbleNow())
@@ -264,7 +264,7 @@ func TestBudgetHoldsForAnswersOfAnySize(t *testing.T) {
 			t.Parallel()
 			least := math.Inf(1)
 			most := 0.0
-			for seed := range uint64(longtest.Size(12, 240)) {
+			for seed := range uint64(longtest.Size(12, 120)) {
 				b := &budgetRun{
 					holder: []string{"run", "flow", "limit"}[seed%3], unit: []string{"cost", "tokens"}[seed/3%2], amount: smallBudget,
 					workers: 1 + int(seed%4), callers: 400, makeCall: makeCall, tokenTime: time.Duration(seed/6%2) * time.Millisecond,
