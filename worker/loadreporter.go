@@ -7,7 +7,9 @@ import (
 	"time"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/diskspace"
 	"github.com/volley-batch/volley/worker/internal/jobload"
+	"github.com/volley-batch/volley/worker/stage"
 )
 
 const (
@@ -22,21 +24,22 @@ type loadReporter struct {
 	sched *scheduler
 
 	// Guarded by the state lock.
-	// measured are the jobs that have taken a permit or have Resources.auto_cpu, until they are forgotten.
-	measured map[*job]struct{}
+	// measured are the jobs that have taken a permit or have Resources.auto_cpu, until they are forgotten. The value is
+	// jobload.Use.CopyBytes.
+	measured map[*job]int64
 	// unsent is lost if the next measurement overtakes it, which only delays a choice.
 	unsent []*volleyv1.JobLoad
 }
 
 // follow has a job measured from now on. Called under the state lock.
 func (lr *loadReporter) follow(j *job) {
-	if lr.sched.procs == nil {
+	if lr.sched.procs == nil || j.load.IsMeasured() {
 		return
 	}
 	if lr.measured == nil {
-		lr.measured = map[*job]struct{}{}
+		lr.measured = map[*job]int64{}
 	}
-	lr.measured[j] = struct{}{}
+	lr.measured[j] = stage.BytesOfTree(j.Spec.GetInputs())
 	j.load.BeginMeasuring(time.Now())
 }
 
@@ -46,6 +49,10 @@ func (lr *loadReporter) run(ctx context.Context) {
 	meter := jobload.NewMeter(jobload.Node{
 		CPUMilli: sc.total.cpu, MemoryBytes: sc.total.memory, Slots: sc.cfg.MaxSlots,
 		ReadFreeMemory: func() int64 { return int64(parseMemAvailable(systemLimits.read("/proc/meminfo"))) },
+		ReadFreeDisk: func() int64 {
+			free, _ := diskspace.Stat(sc.cfg.DataDir) // after an error it is not known
+			return free.Bytes
+		},
 	}, time.Now())
 	timer := time.NewTimer(loadEvery)
 	defer timer.Stop()
@@ -86,10 +93,11 @@ func (lr *loadReporter) takeUses(now time.Time) (uses []jobload.Use) {
 			s.lease.job.load.NoteRunningTask(s.task.PID(), isStarting)
 		}
 	}
-	for j := range lr.measured {
+	for j, copyBytes := range lr.measured {
 		calls := callsOf[j.Number]
 		use := j.load.TakeUse(now)
 		use.Job = j.Number
+		use.CopyBytes = copyBytes
 		use.Waiting = calls.Waiting
 		use.Calling = calls.Calling
 		use.Calls = calls.Calls

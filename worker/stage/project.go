@@ -67,6 +67,17 @@ func kindOf(in *volleyv1.Input) entryKind {
 	return copied
 }
 
+// BytesOfTree returns about how much of the disk a slot's Tree of these inputs takes, if it shares no blocks.
+func BytesOfTree(inputs []*volleyv1.Input) (bytes int64) {
+	const blockBytes = 4096
+	for _, in := range inputs {
+		if kindOf(in) == copied {
+			bytes += in.GetSize() + blockBytes
+		}
+	}
+	return bytes
+}
+
 // NewProject lays out the inputs, whose content Fetch has put at the paths in files. It leaves out
 // excludeDir and its contents, unless that is empty.
 func NewProject(inputs []*volleyv1.Input, files []string, excludeDir string) (*Project, error) {

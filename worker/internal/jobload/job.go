@@ -15,6 +15,8 @@ type Job struct {
 // Use is what the tasks of a job have done between two measurements.
 type Use struct {
 	Job uint64
+	// CopyBytes is the disk space that each of its slots takes.
+	CopyBytes int64
 	// Waiting, Calling and Calls are as in volleyv1.JobLoad.
 	Waiting, Calling time.Duration
 	Calls            uint64

@@ -18,6 +18,8 @@ const (
 	slotShares = 2
 	// One of memoryShares parts of a node's memory stays free.
 	memoryShares = 8
+	// The copies of a job's files, one for each slot, take at most one of diskShares parts of the free disk.
+	diskShares = 4
 )
 
 // Node is the machine of a Meter.
@@ -25,8 +27,8 @@ type Node struct {
 	// CPUMilli, MemoryBytes and Slots are what the worker offers.
 	CPUMilli, MemoryBytes int64
 	Slots                 int
-	// ReadFreeMemory returns the bytes that are available now; 0: not known.
-	ReadFreeMemory func() int64
+	// These return the bytes that are available now; 0: not known.
+	ReadFreeMemory, ReadFreeDisk func() int64
 }
 
 // Meter turns uses into loads.
@@ -98,7 +100,7 @@ func (m *Meter) Measure(uses []Use, now time.Time) (loads []*volleyv1.JobLoad) {
 			Job: use.Job, IntervalMs: toMillis(interval), ProcessMs: toMillis(use.processTime), CpuMs: toMillis(cpuTime),
 			WaitingMs: toMillis(use.Waiting), CallingMs: toMillis(use.Calling), Calls: use.Calls, MemoryBytes: largest,
 			Starting:         use.starting,
-			LeastCpuMilli:    m.node.leastCPU(),
+			LeastCpuMilli:    m.node.leastCPU(len(use.pids), use.CopyBytes),
 			LeastMemoryBytes: m.node.leastMemory(len(use.pids), largest),
 		})
 	}
@@ -146,9 +148,13 @@ func (m *Meter) sumUpProcesses(use *Use, before map[int]tree) (cpuTime time.Dura
 	return cpuTime, largest
 }
 
-// leastCPU is JobLoad.least_cpu_milli.
-func (n Node) leastCPU() int64 {
-	slots := int64(max(n.Slots/slotShares, 1))
+// leastCPU is JobLoad.least_cpu_milli for a job with so many processes, each with a copy of its files.
+func (n Node) leastCPU(processes int, copyBytes int64) int64 {
+	slots := int64(n.Slots / slotShares)
+	if free := n.ReadFreeDisk(); free > 0 && copyBytes > 0 {
+		slots = min(slots, (int64(processes)+free/copyBytes)/diskShares)
+	}
+	slots = max(slots, 1)
 	return (n.CPUMilli + slots - 1) / slots
 }
 

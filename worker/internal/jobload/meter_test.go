@@ -17,7 +17,8 @@ type machine struct {
 }
 
 func (mc *machine) newMeter() *Meter {
-	m := NewMeter(Node{CPUMilli: 2000, MemoryBytes: 8 << 30, Slots: 1024, ReadFreeMemory: func() int64 { return 0 }}, mc.now)
+	unknown := func() int64 { return 0 }
+	m := NewMeter(Node{CPUMilli: 2000, MemoryBytes: 8 << 30, Slots: 1024, ReadFreeMemory: unknown, ReadFreeDisk: unknown}, mc.now)
 	m.readOwnCPU = func() time.Duration { return mc.ownCPU }
 	m.scan = func(pids []int) map[int]tree {
 		found := maps.Clone(mc.processes)
@@ -96,6 +97,26 @@ func TestTasksReserveTheirPartOfAFullNode(t *testing.T) {
 		node := Node{CPUMilli: 2000, MemoryBytes: 8 * gib, ReadFreeMemory: func() int64 { return tt.free }}
 		if got := node.MemoryBytes / node.leastMemory(tt.processes, each); got != tt.wantFit {
 			t.Errorf("%s: %d tasks fit, want %d", tt.name, got, tt.wantFit)
+		}
+	}
+}
+
+func TestCopiesOfALargeProjectBoundTheSlots(t *testing.T) {
+	t.Parallel()
+	const gib = 1 << 30
+	for _, tt := range []struct {
+		free, copyBytes int64
+		processes       int
+		wantSlots       int64
+	}{
+		{40 * gib, 1 << 20, 2, 500},
+		{38 * gib, gib, 2, 10},
+		{30 * gib, gib, 10, 10},
+		{gib, gib, 1, 1},
+	} {
+		node := Node{CPUMilli: 2000, Slots: 1024, ReadFreeDisk: func() int64 { return tt.free }}
+		if got := node.CPUMilli / node.leastCPU(tt.processes, tt.copyBytes); got != tt.wantSlots {
+			t.Errorf("%+v: %d slots", tt, got)
 		}
 	}
 }
