@@ -14,7 +14,8 @@ import (
 
 const (
 	// Loads are measured every loadEvery, or less often where that would take more than a hundredth of a core.
-	loadEvery, loadCostFactor = 500 * time.Millisecond, 100
+	loadEvery      = 500 * time.Millisecond
+	loadCostFactor = 100
 	// longestLoadPause keeps a measurement that was held up from delaying the next for long.
 	longestLoadPause = time.Second
 )

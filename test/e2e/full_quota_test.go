@@ -58,7 +58,8 @@ func TestJobsFillTheirQuota(t *testing.T) {
 for line in sys.stdin:
     print(json.dumps({"status": urllib.request.urlopen("http://" + sys.argv[1]).status}), flush=True)
 `
-	const command, proxy = "run: curl -fsS http://HOST/\narray: 5000\n", "proxy: {'HOST': api}\n"
+	const command = "run: curl -fsS http://HOST/\narray: 5000\n"
+	const proxy = "proxy: {'HOST': api}\n"
 	for _, tt := range []struct {
 		name, job string
 		// So many requests are in flight at some time. With a hint, there are never more.

@@ -15,8 +15,9 @@ import (
 const (
 	// A job gets the hint once it was held back for leastIdleMS and has made leastCalls, if it has used less than
 	// idleShare of its limit.
-	leastIdleMS, leastCalls = 4000, 6
-	idleShare               = 0.5
+	leastIdleMS = 4000
+	leastCalls  = 6
+	idleShare   = 0.5
 	// busyShare of its reservation is what a task uses that computes.
 	busyShare = 0.6
 )

@@ -45,10 +45,13 @@ type Limits struct {
 	HasKeys bool
 }
 
-// ViewJob returns false for a job that runs no more tasks.
+// ViewJob returns false for a job that starts no more tasks, or none one by one.
 func ViewJob(st *state.State, id uint64) (Job, bool) {
 	j := st.Job(id)
-	if j == nil || !j.Live() || j.MultiNode() != nil || j.IsCompanion() {
+	if j == nil || !j.Live() {
+		return Job{}, false
+	}
+	if j.MultiNode() != nil || j.IsCompanion() {
 		return Job{}, false
 	}
 	view := Job{

@@ -74,5 +74,6 @@ func (l *load) seesCalls() bool { return l.latencyMS() >= 1 }
 func (l *load) fillsLimit() bool {
 	hasQueue := l.meanWaiting() >= fullQueue || l.waitingMS >= fullWaitMS*max(l.calls, 1)
 	isStopped := l.calls == 0 && l.callingMS == 0
-	return l.waitingMS > 0 && l.waitingMS >= fullWaitShare*(l.waitingMS+l.callingMS) && (hasQueue || isStopped)
+	waitsOften := ratio(l.waitingMS, l.waitingMS+l.callingMS) >= fullWaitShare
+	return waitsOften && (hasQueue || isStopped)
 }

@@ -15,12 +15,14 @@ import (
 
 const (
 	// A task reserves so many times the CPU and the memory that it uses.
-	spareCPU, spareMemory = 1.125, 1.25
+	spareCPU    = 1.125
+	spareMemory = 1.25
 	// computingCPUMilli is the reservation from which tasks compute rather than wait, and keep a whole CPU.
 	computingCPUMilli = 500
 	// A reservation stays while the need is between these parts of it, since each change is journaled. The upper one is
 	// below spareCPU, or tasks that crowd each other on full CPUs would never get more.
-	leastNeed, mostNeed = 0.8, 1.05
+	leastNeed = 0.8
+	mostNeed  = 1.05
 	// A round begins anew while more than mostStarting of the processes load their programs, which says nothing of later.
 	mostStarting = 0.1
 	// A growth after one that did not pay is small, so its rounds need carefulCalls.

@@ -9,9 +9,12 @@ import (
 
 const (
 	// A job first grows to firstCalls in flight, unless its limit is full with fewer. It never falls below fewestTasks.
-	firstCalls, fewestTasks = 16, 2
+	firstCalls  = 16
+	fewestTasks = 2
 	// A job grows by fastGrowth, or by slowGrowth after a growth that did not pay, and by leastGrowth in any case.
-	fastGrowth, slowGrowth, leastGrowth = 4, 1.5, 1.25
+	fastGrowth  = 4
+	slowGrowth  = 1.5
+	leastGrowth = 1.25
 	// spareCalls is how many more calls a job aims for than just fill its limit.
 	spareCalls = 1.15
 	// A job is cut only if it needs less than surplusShare of its tasks, and at most by half in a round.
@@ -19,10 +22,12 @@ const (
 	// usedShare of its tasks must run before a job gets more.
 	usedShare = 0.75
 	// After a growth that did not pay, a job rests for firstRest rounds, and twice as many each time up to longestRest.
-	firstRest, longestRest = 2, 64
+	firstRest   = 2
+	longestRest = 64
 	// Such a job also keeps only cutShare of its earlier tasks if calls take over toleratedSlowdown times as long as they
 	// once did. Otherwise the tries that seem to pay by chance would add up.
-	cutShare, toleratedSlowdown = 0.8, 2
+	cutShare          = 0.8
+	toleratedSlowdown = 2
 )
 
 // round is what was seen since the last choice.

@@ -49,8 +49,9 @@ type call struct {
 }
 
 const (
-	nodeCPUMilli, nodeMemory = 2000, 16 << 30
-	simulationStep           = 2.0
+	nodeCPUMilli   = 2000
+	nodeMemory     = 16 << 30
+	simulationStep = 2.0
 )
 
 // simulation runs a world with the real Pacer.

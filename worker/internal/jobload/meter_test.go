@@ -82,7 +82,8 @@ func TestProcessTimeIncludesThoseFromBeforeTheMeasurement(t *testing.T) {
 
 func TestTasksReserveTheirPartOfAFullNode(t *testing.T) {
 	t.Parallel()
-	const gib, each = 1 << 30, 128 << 20
+	const gib = 1 << 30
+	const each = 128 << 20
 	for _, tt := range []struct {
 		name      string
 		free      int64
