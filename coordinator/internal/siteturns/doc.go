@@ -8,7 +8,7 @@
 //  1. A task is granted shortly before its site has a permit for it (applyPace in site.go), the earliest first. So few
 //     processes wait, whether for a rate, a Crawl-delay, an adaptive pace or a pause.
 //  2. Among the sites that have a permit now, the one with the fewest granted tasks goes first, and equals take turns.
-//  3. A site leaves a slot to each other site, but may always have half of the slots. The sites whose answers are slow
+//  3. A site leaves a slot to each other site, up to a quarter of the slots. The sites whose answers are slow
 //     do so together, too (isWithinShare in queue.go). A slot that a slow answer holds cannot be taken back.
 //
 // The rules only estimate. Permits are still asked for by each request, so a wrong guess about the site of a task, or a

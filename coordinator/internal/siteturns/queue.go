@@ -24,6 +24,8 @@ const (
 	// maxOpenSites is how many sites take turns, as long as one of them has a permit. With many more, the connection
 	// and the robots.txt of a site would be gone before its next turn.
 	maxOpenSites = 1024
+	// spareSlotsDivisor bounds the slots that a site leaves to others. If more were idle, package pacer would add none.
+	spareSlotsDivisor = 4
 	// maxPassedSites bounds the search for a resting site with a task that may be granted.
 	maxPassedSites = 64
 	// rebuildCost is ten times what rebuild takes for a task, so that it gets a tenth of the time at most.
@@ -355,6 +357,7 @@ func (u slotUse) isWithinShare(s *site) bool {
 	if s.name == "" { // its tasks may be of any number of sites
 		return true
 	}
-	leavesRoom := func(held, others uint64) bool { return held == 0 || others == 0 || held+min(held, others) < u.slots }
+	spare := max(u.slots/spareSlotsDivisor, 1)
+	leavesRoom := func(held, others uint64) bool { return held == 0 || others == 0 || held+min(spare, others) < u.slots }
 	return leavesRoom(uint64(s.granted), u.sites-1) && (!s.isSlow || leavesRoom(u.slowTasks, u.sites-u.slowSites))
 }

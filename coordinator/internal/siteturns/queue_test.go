@@ -191,6 +191,7 @@ func TestSiteGetsWhatItCanUse(t *testing.T) {
 	}{
 		{"alone it has all slots", []fakeSite{{pages: 40, spacing: ms, latency: time.Second}}, 4, 10100 * ms},
 		{"slow answers at the full rate", append([]fakeSite{{pages: 50, spacing: 200 * ms, latency: 2 * time.Second}}, slices.Repeat([]fakeSite{quick}, 99)...), 30, 12500 * ms},
+		{"three quarters of the slots", append([]fakeSite{{pages: 24, spacing: ms, latency: 2 * time.Second}}, slices.Repeat([]fakeSite{{pages: 9, spacing: time.Second}}, 20)...), 16, 4500 * ms},
 		{"cached pages", []fakeSite{{pages: 200, spacing: time.Second, latency: 20 * ms, isCached: true}}, 4, 5 * time.Second},
 		{"long tasks that ask for no permit", []fakeSite{{pages: 40, spacing: time.Minute, latency: 15 * time.Second, isCached: true}}, 40, 27 * time.Second},
 	} {
