@@ -16,7 +16,8 @@
 //
 // A server that is slower than its limit only queues further requests. So each growth is judged by the time that a call
 // then takes, and is taken back as far as it has not paid. The next try is smaller, and comes later each time. A limit
-// with keys is judged in this way alone: that some requests wait for their sites says nothing of the other sites.
+// with keys is judged in this way alone: that some requests wait for their sites says nothing of the other sites. In a crawl it does,
+// since its sites take turns (hasEnoughForSites in rules.go).
 //
 // # Idle limits
 //

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/job/bill"
 	"github.com/volley-batch/volley/internal/job/startrate"
 	"github.com/volley-batch/volley/internal/job/workerneed"
@@ -30,7 +31,9 @@ type Job struct {
 	Finished uint64
 	// HasRoom: a further task could start on its nodes. LacksMemory: one of them has the CPU for that, but not the memory.
 	HasRoom, LacksMemory bool
-	Limits               Limits
+	// TakesTurns: it is a crawl, whose tasks start shortly before their sites have permits. See package siteturns.
+	TakesTurns bool
+	Limits     Limits
 }
 
 // Limits is what the limits that a job has used allow it, if no other job uses them.
@@ -58,6 +61,7 @@ func ViewJob(st *state.State, id uint64) (Job, bool) {
 		ID: id, Pace: j.Pace(), AsksForPace: state.MayBePaced(j.Spec), OwnConcurrency: j.OwnConcurrency(), CPUMilli: j.Shape.CPUMilli,
 		Slots: j.Slots(), Waiting: j.Ready() + j.Leased() - min(j.Slots(), j.Leased()), Limits: viewLimits(st, j),
 	}
+	view.TakesTurns = j.Spec.GetSpace().GetMap() != nil && dataset.CrawlLimitOf(j.Spec) != ""
 	view.MayBePaced = view.AsksForPace && !slices.ContainsFunc(st.Workers(), isOlderWorker)
 	if records := j.RecordCounts(); records != nil {
 		view.Finished = records.GetDone() + records.GetFailed()

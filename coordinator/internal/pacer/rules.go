@@ -15,6 +15,8 @@ const (
 	fastGrowth  = 4
 	slowGrowth  = 1.5
 	leastGrowth = 1.25
+	// A crawl grows by crawlGrowth at most. It would fill spare slots at its first delay, and prolong that by the starts.
+	crawlGrowth = 2
 	// spareCalls is how many more calls a job aims for than just fill its limit.
 	spareCalls = 1.15
 	// A job is cut only if it needs less than surplusShare of its tasks, and at most by half in a round.
@@ -70,6 +72,7 @@ var paceRules = []paceRule{
 	{"the limit is full", func(_ *search, r *round) bool { return r.fillsLimit() && !r.job.Limits.HasKeys }, (*search).dropSurplus},
 	{"the last growth did not pay", (*search).hasSlowedDown, (*search).takeGrowthBack},
 	{"work or room is lacking", lacksWorkOrRoom, keepTasks},
+	{"its sites have enough", hasEnoughForSites, keepTasks},
 	{"it rests", func(s *search, _ *round) bool { return s.rest > 0 }, (*search).goOnResting},
 	{"the limit has room", func(*search, *round) bool { return true }, (*search).growTasks},
 }
@@ -91,6 +94,15 @@ func keepTasks(_ *search, r *round) float64 { return r.tasks }
 
 func lacksWorkOrRoom(_ *search, r *round) bool {
 	return r.job.Waiting == 0 || r.running < usedShare*r.tasks
+}
+
+// hasEnoughForSites is true for a crawl whose tasks are early for their permits, which they are only if no site lacks a
+// slot. It is also true if many tasks are mostly not at a request, as when other programs take the CPUs.
+func hasEnoughForSites(_ *search, r *round) bool {
+	areEarly := r.waitingMS >= r.callingMS/2
+	areElsewhere := r.tasks >= firstCalls*crawlGrowth && r.waitingMS+r.callingMS < r.processMS/2
+	isJudged := r.job.TakesTurns && r.seesCalls() && r.tasks >= firstCalls
+	return isJudged && (areEarly || areElsewhere)
 }
 
 func (s *search) goOnResting(r *round) float64 {
@@ -142,6 +154,9 @@ func (s *search) growTasks(r *round) float64 {
 		s.lastRest /= fastGrowth
 	}
 	tasks := max(r.tasks*fastGrowth, firstCalls/r.callsPerProcess())
+	if r.job.TakesTurns {
+		tasks = min(tasks, max(r.tasks*crawlGrowth, firstCalls))
+	}
 	if s.lastRest > 0 {
 		tasks = r.tasks * slowGrowth
 	}

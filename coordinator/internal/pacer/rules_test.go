@@ -141,3 +141,22 @@ func TestHintNamesUseCauseAndRemedy(t *testing.T) {
 		t.Errorf("got %q, want %q", line, want)
 	}
 }
+
+func TestGrowthOfACrawl(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct{ tasks, calling, waiting, want float64 }{
+		"at first":                     {tasks: 2, calling: 1, waiting: 1, want: 16},
+		"all tasks are at a request":   {tasks: 32, calling: 30, waiting: 1, want: 64},
+		"they are early for permits":   {tasks: 32, calling: 18, waiting: 12, want: 32},
+		"others take the CPUs of many": {tasks: 32, calling: 8, waiting: 1, want: 32},
+		"and of few":                   {tasks: 16, calling: 4, waiting: 1, want: 32},
+	} {
+		r := round{
+			load: load{elapsedMS: 1000, processMS: 1000 * tt.tasks, callingMS: 1000 * tt.calling, waitingMS: 1000 * tt.waiting, calls: 100},
+			job:  &Job{Waiting: 1000, TakesTurns: true, Limits: Limits{HasKeys: true}}, tasks: tt.tasks, running: tt.tasks,
+		}
+		if got, rule := new(search).chooseTasks(&r); got != tt.want {
+			t.Errorf("%s: %v tasks since %s; want %v", name, got, rule, tt.want)
+		}
+	}
+}
