@@ -53,6 +53,11 @@ type cause struct {
 
 // causes are tried in their order.
 var causes = []cause{
+	{
+		"budget", func(s *step) bool { return s.fillsLimit() && s.job.HasBudget },
+		"its requests waited all the same, as they do when a budget must keep room for the answers in flight",
+		"give each request a maximum output, or raise the budget",
+	},
 	{name: "limit", applies: func(s *step) bool { return s.fillsLimit() }},
 	{name: "start", applies: func(s *step) bool { return s.isStarting }},
 	{name: "sites", applies: (*step).waitsForSites},

@@ -33,7 +33,9 @@ type Job struct {
 	HasRoom, LacksMemory bool
 	// TakesTurns: it is a crawl, whose tasks start shortly before their sites have permits. See package siteturns.
 	TakesTurns bool
-	Limits     Limits
+	// HasBudget: it or its flow has one, under which requests wait while others may still cost much.
+	HasBudget bool
+	Limits    Limits
 }
 
 // Limits is what the limits that a job has used allow it, if no other job uses them.
@@ -62,6 +64,7 @@ func ViewJob(st *state.State, id uint64) (Job, bool) {
 		Slots: j.Slots(), Waiting: j.Ready() + j.Leased() - min(j.Slots(), j.Leased()), Limits: viewLimits(st, j),
 	}
 	view.TakesTurns = j.Spec.GetSpace().GetMap() != nil && dataset.CrawlLimitOf(j.Spec) != ""
+	view.HasBudget = len(state.BudgetOwners(st, j)) > 0
 	view.MayBePaced = view.AsksForPace && !slices.ContainsFunc(st.Workers(), isOlderWorker)
 	if records := j.RecordCounts(); records != nil {
 		view.Finished = records.GetDone() + records.GetFailed()

@@ -60,6 +60,7 @@ func TestCauses(t *testing.T) {
 	computing.cpuMS = 1900
 	paced := &journalv1.JobPace{Concurrency: 16}
 	for want, s := range map[string]step{
+		"budget":      {load: secondWith(2, 5, 2), job: &Job{Waiting: 9, HasBudget: true}},
 		"limit":       {load: secondWith(2, 5, 2), job: &Job{Waiting: 9}},
 		"start":       {load: idle, job: &Job{Waiting: 9}, isStarting: true},
 		"sites":       {load: idle, job: &Job{Waiting: 9, HasRoom: true, Limits: Limits{HasKeys: true}}},
