@@ -33,6 +33,8 @@ type Job struct {
 	HasRoom, LacksMemory bool
 	// TakesTurns: it is a crawl, whose tasks start shortly before their sites have permits. See package siteturns.
 	TakesTurns bool
+	// MemoryPerCPU is the most that one of its nodes has, in bytes; 0: it has no lease just now.
+	MemoryPerCPU int64
 	// HasBudget: it or its flow has one, under which requests wait while others may still cost much.
 	HasBudget bool
 	Limits    Limits
@@ -73,7 +75,9 @@ func ViewJob(st *state.State, id uint64) (Job, bool) {
 	}
 	view.HasRoom = j.LeaseCount() == 0
 	for _, lease := range j.Leases() {
-		free := st.Worker(st.Lease(lease).Worker).Free()
+		w := st.Worker(st.Lease(lease).Worker)
+		view.MemoryPerCPU = max(view.MemoryPerCPU, w.Capacity.Memory/max((w.Capacity.CPUMilli+999)/1000, 1))
+		free := w.Free()
 		switch {
 		case free.CPUMilli < j.Shape.CPUMilli:
 		case free.Memory < j.Shape.Memory:

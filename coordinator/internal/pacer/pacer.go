@@ -45,8 +45,10 @@ type Pacer struct {
 	// hasRound: one has ended. isSettled: at the last call of Decide, no programs were starting.
 	hasRound, isSettled bool
 	memoryBytes         float64
-	search              search
-	idle                idleQuota
+	// memoryPerCPU is the last Job.MemoryPerCPU that was known.
+	memoryPerCPU int64
+	search       search
+	idle         idleQuota
 }
 
 type runningProcesses struct {
@@ -73,6 +75,7 @@ func (p *Pacer) Decide(job *Job) *journalv1.JobPace {
 	before := proto.CloneOf(pace)
 	running, starting := p.countProcesses()
 	p.memoryBytes = max(p.memoryBytes, float64(p.step.memoryBytes))
+	p.memoryPerCPU = cmp.Or(job.MemoryPerCPU, p.memoryPerCPU)
 	p.round.add(p.step)
 	if !p.isSettled { // the step has the end of their start
 		p.beginRound(job)
@@ -120,7 +123,8 @@ func (p *Pacer) isRoundOver(r *round) bool {
 	if p.search.lastRest > 0 {
 		hasCalled = hasCalled && r.calls >= carefulCalls
 	}
-	return hasFinished && hasCalled && r.memoryBytes > 0
+	isMeasured := r.memoryBytes > 0 && p.memoryPerCPU > 0
+	return hasFinished && hasCalled && isMeasured
 }
 
 // endRound returns the next pace, with the hint of the last.
@@ -144,7 +148,9 @@ func (p *Pacer) endRound(r *round, last *journalv1.JobPace) *journalv1.JobPace {
 	}
 	pace.Concurrency = uint64(tasks)
 	pace.CpuMilli = keepIfClose(last.GetCpuMilli(), cpuMilli)
-	pace.MemoryBytes = keepIfClose(last.GetMemoryBytes(), max(p.memoryBytes*spareMemory, float64(r.leastMemoryBytes)))
+	memory := keepIfClose(last.GetMemoryBytes(), max(p.memoryBytes*spareMemory, float64(r.leastMemoryBytes)))
+	// As many fit as without a pace. If none did, no load would come to correct that.
+	pace.MemoryBytes = min(memory, p.memoryPerCPU)
 	return pace
 }
 

@@ -104,7 +104,7 @@ func TestScarcestLimit(t *testing.T) {
 func TestJobIsNotPacedBeforeTasksHaveEnded(t *testing.T) {
 	t.Parallel()
 	var p Pacer
-	job := &Job{ID: 1, AsksForPace: true, MayBePaced: true, CPUMilli: 1000, Slots: 2, Waiting: 98, Limits: Limits{SpacingMS: 1}}
+	job := &Job{ID: 1, AsksForPace: true, MayBePaced: true, CPUMilli: 1000, Slots: 2, Waiting: 98, MemoryPerCPU: 1 << 40, Limits: Limits{SpacingMS: 1}}
 	now := time.Unix(0, 0)
 	report := func(times int, m *volleyv1.JobLoad) {
 		for range times {

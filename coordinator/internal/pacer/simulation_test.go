@@ -24,7 +24,9 @@ type world struct {
 	callsPerProcess   int
 	startCPU, callCPU float64
 	// memoryFits is how many processes fit; 0: plenty.
-	memoryFits     int64
+	memoryFits int64
+	// taskBytes is what a task seems to hold; 0: little.
+	taskBytes      int64
 	hasKeys        bool
 	isFixed        bool
 	ownConcurrency uint64
@@ -73,6 +75,7 @@ func simulate(w world, seconds float64, seed uint64) outcome {
 	w.callsPerProcess = max(w.callsPerProcess, 1)
 	s := &simulation{world: w, rng: rand.New(rand.NewPCG(seed, 1))}
 	s.job = Job{ID: 1, AsksForPace: !w.isFixed, MayBePaced: !w.isFixed, OwnConcurrency: w.ownConcurrency, CPUMilli: 1000, Waiting: 1e6}
+	s.job.MemoryPerCPU = nodeMemory / 2
 	s.job.Limits = Limits{Scarcest: "api", SpacingMS: 1000 / w.perSecond}
 	if w.hasKeys {
 		s.job.Limits = Limits{Scarcest: "api", HasKeys: true}
@@ -165,7 +168,7 @@ func (s *simulation) endCalls(now float64, isCounted bool) {
 func (s *simulation) report(now float64) {
 	m := &volleyv1.JobLoad{
 		IntervalMs: 500, ProcessMs: uint64(s.load.processMS), CpuMs: uint64(s.load.cpuMS), WaitingMs: uint64(s.load.waitingMS),
-		CallingMs: uint64(s.load.callingMS), Calls: uint64(s.load.calls), MemoryBytes: 20 << 20, LeastCpuMilli: 4,
+		CallingMs: uint64(s.load.callingMS), Calls: uint64(s.load.calls), MemoryBytes: cmp.Or(s.taskBytes, 20<<20), LeastCpuMilli: 4,
 	}
 	for _, p := range s.processes {
 		if !p.hasAsked {
@@ -213,6 +216,7 @@ func TestJobsFillTheirLimits(t *testing.T) {
 		{"a server that queues", world{perSecond: 1000, latency: 500, spread: 0.3, serverAtOnce: 24}, 600, 44, 100, "server"},
 		{"a server with one thread", world{perSecond: 1000, latency: 200, serverAtOnce: 1}, 200, 4.9, 6, "server"},
 		{"little memory", world{perSecond: 50, latency: 2000, memoryFits: 10}, 40, 4.5, 10, "memory"},
+		{"forks that seem larger than the node", world{perSecond: 50, latency: 2000, taskBytes: 2 * nodeMemory}, 40, 0.9, 2, "memory"},
 		{"tasks that compute", world{perSecond: 50, latency: 100, callCPU: 900}, 40, 1.9, 2, "cpu"},
 		{"tasks that compute a little", world{perSecond: 500, latency: 900, callCPU: 100}, 200, 16, 32, "cpu"},
 		{"the user's number", world{perSecond: 50, latency: 2000, ownConcurrency: 20}, 40, 9.5, 20, "concurrency"},
