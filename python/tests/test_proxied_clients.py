@@ -115,3 +115,21 @@ def test_function_is_limited(servers):
 
     assert list(volley.map(fetch_status, [f"{urls[0]}/{number}" for number in range(3)], proxy={urls[0]: "api"})) == [200] * 3
     assert count_billed_requests() == 3
+
+
+def test_client_with_a_private_authority_goes_its_own_way(servers):
+    def fetch_statuses(url):
+        import asyncio
+
+        import aiohttp
+        import urllib3
+
+        async def fetch_status():
+            async with aiohttp.ClientSession() as session, session.get(url, ssl=ssl.create_default_context(cadata=roots)) as response:
+                return response.status
+
+        return [asyncio.run(fetch_status()), urllib3.PoolManager(ca_cert_data=roots).request("GET", url).status]
+
+    _, urls = servers
+    roots = Path("server.pem").read_text()
+    assert list(volley.map(fetch_statuses, [urls[1]], proxy={urls[1]: "api"})) == [[200, 200]]

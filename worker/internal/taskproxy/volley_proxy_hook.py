@@ -2,7 +2,8 @@
 """Leads aiohttp and urllib3, which ignore https_proxy, through the worker's proxy for the hosts that the job names.
 
 Each is changed when the program imports it, and only where it opens a connection: trust_env would also send the
-passwords of ~/.netrc. Until then this imports nothing that Python has not loaded already.
+passwords of ~/.netrc. Until then this imports nothing that Python has not loaded already. A client with a private
+authority or a certificate of its own still goes its own way.
 """
 
 import os
@@ -16,6 +17,8 @@ if TYPE_CHECKING:
     from typing import Any
 
 AUTHORITY_FILE = os.path.join(os.path.dirname(__file__), "authority.pem")
+# The roots that connections of urllib3 have named, by file and text. Reading them takes tens of milliseconds.
+NAMED_ROOTS: "dict[object, SSLContext]" = {}
 
 
 def find_proxy(host: str, port: int) -> str:
@@ -43,6 +46,40 @@ def read_authority() -> str:
         return file.read()
 
 
+def load_roots(file: "str | None" = None, text: "str | bytes | None" = None) -> "SSLContext":
+    import ssl
+
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(cafile=file, cadata=text)
+    return context
+
+
+def has_private_roots(context: "SSLContext") -> bool:
+    """Return whether a client trusts only authorities that the worker does not. The worker could not reach its server."""
+    if not hasattr(context, "has_private_roots"):
+        try:
+            own = set(context.get_ca_certs(binary_form=True))
+            of_job = load_roots(os.environ["SSL_CERT_FILE"]).get_ca_certs(binary_form=True) if own else []
+            is_private = bool(own) and own.isdisjoint(of_job)
+        except (NotImplementedError, KeyError, OSError):  # truststore lists none
+            is_private = False
+        context.has_private_roots = is_private  # type: ignore[attr-defined]
+    return context.has_private_roots  # type: ignore[attr-defined, no-any-return]
+
+
+def has_private_tls(connection: "Any") -> bool:
+    """Return whether a connection of urllib3 needs what the worker cannot do in its place."""
+    if getattr(connection, "cert_file", None) or getattr(connection, "assert_fingerprint", None):
+        return True
+    file = getattr(connection, "ca_certs", None)
+    text = getattr(connection, "ca_cert_data", None)
+    if not file and not text:
+        return bool(getattr(connection, "ssl_context", None)) and has_private_roots(connection.ssl_context)
+    if (file, text) not in NAMED_ROOTS:
+        NAMED_ROOTS[file, text] = load_roots(file, text)
+    return has_private_roots(NAMED_ROOTS[file, text])
+
+
 def trust_authority(context: "SSLContext") -> None:
     """A program that names its roots, such as those of certifi, does not heed SSL_CERT_FILE."""
     if not getattr(context, "trusts_volley", False):
@@ -57,11 +94,14 @@ def redirect_aiohttp(module: "Any") -> None:
     tcp = module.TCPConnector
     connect = tcp.connect
 
+    def is_private(connector: "Any", req: "Any") -> bool:
+        return bool(connector._get_fingerprint(req)) or has_private_roots(connector._get_ssl_context(req))
+
     @functools.wraps(connect)
     def connect_through_proxy(self: "Any", req: "Any", *args: "Any", **options: "Any") -> "Any":
         has_own_way = req.proxy or type(self)._wrap_create_connection is not tcp._wrap_create_connection  # as with SOCKS
         proxy = "" if has_own_way else find_proxy(req.url.raw_host, req.url.port)
-        if proxy:
+        if proxy and not (req.is_ssl() and is_private(self, req)):
             req.proxy = type(req.url)(proxy)
             if req.is_ssl():
                 trust_authority(self._get_ssl_context(req))
@@ -97,7 +137,7 @@ def redirect_urllib3(module: "Any") -> None:
         host = self.host.strip("[]")
         has_own_way = getattr(self, "proxy", None) or self._tunnel_host
         proxy = "" if has_own_way else find_proxy(host, self.port)
-        if not proxy:
+        if not proxy or has_private_tls(self):
             return open_directly(self)  # type: ignore[no-any-return]
         proxy_host, _, proxy_port = proxy.rpartition("@")[2].rpartition(":")
         connection: socket = open_directly(module.HTTPConnection(proxy_host, int(proxy_port), timeout=self.timeout))
