@@ -54,12 +54,15 @@ type cause struct {
 // causes are tried in their order.
 var causes = []cause{
 	{
-		"budget", func(s *step) bool { return s.fillsLimit() && s.job.HasBudget },
+		"budget", func(s *step) bool { return s.fillsLimit() && s.job.HasBudget && s.callingMS > 0 },
 		"its requests waited all the same, as they do when a budget must keep room for the answers in flight",
 		"give each request a maximum output, or raise the budget",
 	},
 	{name: "limit", applies: func(s *step) bool { return s.fillsLimit() }},
-	{name: "start", applies: func(s *step) bool { return s.isStarting }},
+	{
+		"start", func(s *step) bool { return s.isStarting },
+		"its processes took long to start", "let each send several requests at once, as an async function does",
+	},
 	{name: "sites", applies: (*step).waitsForSites},
 	{
 		"tasks", func(s *step) bool { return s.job.Waiting == 0 && s.callingMS >= s.processMS/2 && !s.isComputing() },
