@@ -34,6 +34,7 @@ func hasAlarm(j *Job) bool {
 }
 
 // forgetAlarms takes from the bill of a writable job what would stop its next run, although the cause may be mended.
+// Requests without a price stay, because the cost still lacks them; see billsToJudge.
 func forgetAlarms(j *Job) {
 	if !hasAlarm(j) {
 		return
@@ -42,10 +43,29 @@ func forgetAlarms(j *Job) {
 	b.Limits = bill.Merge(nil, b.GetLimits())
 	for _, l := range b.GetLimits() {
 		clearAlarms(l.GetBill())
-		if finding.ActionFor(j.Spec.GetWarningRules(), finding.ModelWithoutPrice.New("", "")) == finding.Fail {
-			l.Bill.Unpriced = 0
-		}
 	}
+	if j.Spec.GetStepOf() != nil && failsWithoutPrice(j) { // the rest of a step's bill goes on, see renewBudget
+		b.BeforeRun = &volleyv1.Bill{Unpriced: bill.Total(b.Limits).GetUnpriced()}
+	}
+}
+
+func failsWithoutPrice(j *Job) bool {
+	return finding.ActionFor(j.Spec.GetWarningRules(), finding.ModelWithoutPrice.New("", "")) == finding.Fail
+}
+
+// billsToJudge returns a job's bills by limit. If only earlier runs had requests without a price, and those would fail
+// this run, they are left out.
+func billsToJudge(j *Job) []*volleyv1.LimitBill {
+	limits := j.bill.GetLimits()
+	earlier := j.bill.GetBeforeRun().GetUnpriced()
+	if earlier == 0 || bill.Total(limits).GetUnpriced() > earlier || !failsWithoutPrice(j) {
+		return limits
+	}
+	limits = bill.Merge(nil, limits)
+	for _, l := range limits {
+		l.Bill.Unpriced = 0
+	}
+	return limits
 }
 
 // isJudgedWhileRunning is false for a flow, whose steps have their own rules, and for a point job, for which its sweep stands.
@@ -59,7 +79,7 @@ func FatalAlarm(j *Job) *volleyv1.Finding {
 	if !hasErrorRules(j) || !hasAlarm(j) || !isJudgedWhileRunning(j) {
 		return nil
 	}
-	return findFatal(j, slices.DeleteFunc(bill.Warnings(j.bill.GetLimits()), func(f *volleyv1.Finding) bool { return !bill.IsAlarm(f) }))
+	return findFatal(j, slices.DeleteFunc(bill.Warnings(billsToJudge(j)), func(f *volleyv1.Finding) bool { return !bill.IsAlarm(f) }))
 }
 
 // AwaitsFirstRequest reports whether a live job is meant to send requests under a budget, and none has reached a worker.

@@ -39,6 +39,18 @@ func TestAlarmStopsOnlyItsOwnRun(t *testing.T) {
 			if found := FindingsOfOutcome(s.Job(1)); len(found) > 0 {
 				t.Errorf("the rerun has %v", found)
 			}
+			if got := s.Job(1).Proto().GetBill().GetTotal().GetUnpriced(); got != charge.GetUnpriced() {
+				t.Errorf("after the rerun, %d requests are without a price, want %d", got, charge.GetUnpriced())
+			}
+			if found := FatalAlarm(s.Job(1)); found != nil {
+				t.Errorf("the rerun is stopped for %v", found)
+			}
+			bills.Serial++
+			report.Report.Seq++
+			apply(entry)
+			if !kind.Is(FatalAlarm(s.Job(1))) {
+				t.Error("the rerun goes on after an alarm of its own")
+			}
 
 			if isNewer := FormatOf(entry) > FormatBills; isNewer == (kind == finding.ModelWithoutPrice) {
 				t.Errorf("the report has format %d", FormatOf(entry))
@@ -48,6 +60,17 @@ func TestAlarmStopsOnlyItsOwnRun(t *testing.T) {
 				t.Errorf("for an older coordinator, the report has format %d", got)
 			}
 		})
+	}
+}
+
+func TestNextTryOfStepKeepsItsBillAndIsNotStopped(t *testing.T) {
+	t.Parallel()
+	spec := &volleyv1.JobSpec{StepOf: &volleyv1.StepOf{Job: 1}, WarningRules: &volleyv1.WarningRules{Error: []string{finding.ModelWithoutPrice.Name}}}
+	j := &Job{Spec: spec, jobProgress: &jobProgress{}, jobLinks: &jobLinks{}}
+	j.bill = &journalv1.SnapshotBill{Limits: []*volleyv1.LimitBill{{Limit: "llm", Bill: &volleyv1.Bill{CostNanos: 7, Unpriced: 2}}}}
+	renewBudget(j)
+	if ofRun, _ := BillOfRun(j); ofRun.GetCostNanos() != 7 || BillsByLimit(j)[0].GetBill().GetUnpriced() != 2 || FatalAlarm(j) != nil {
+		t.Errorf("the run has used %v of %v, and is stopped for %v", ofRun, BillsByLimit(j), FatalAlarm(j))
 	}
 }
 

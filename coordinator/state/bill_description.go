@@ -79,7 +79,7 @@ func stepJobsOfRun(st *State, flow *Job) (jobs []*Job) {
 
 // billWarnings returns JobBill.warnings.
 func billWarnings(j *Job) []*volleyv1.Finding {
-	limits := j.bill.GetLimits()
+	limits := billsToJudge(j)
 	if j.Spec.GetStepOf() != nil { // see FlowBypassWarnings
 		return bill.Warnings(limits)
 	}

@@ -121,3 +121,11 @@ func TestNoForecastIsMadeFromGuesses(t *testing.T) {
 		}
 	}
 }
+
+func TestDetailedTextSaysWhatTheCostLacks(t *testing.T) {
+	t.Parallel()
+	got := DetailedText(&volleyv1.Bill{Requests: 5, CostNanos: 42e7, Unpriced: 2})
+	if want := "5 requests, cost 0.42; 2 requests not priced"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

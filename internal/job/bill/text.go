@@ -15,7 +15,7 @@ func Money(nanos uint64) string { return render.Money(float64(nanos) / NanosPerU
 // Text is "100 requests, 12,000 tokens, cost 0.42".
 func Text(b *volleyv1.Bill) string { return describeUse(b, "") }
 
-// DetailedText is Text with the kinds of tokens and the replayed answers.
+// DetailedText is Text with the kinds of tokens, the requests that the cost lacks, and the replayed answers.
 func DetailedText(b *volleyv1.Bill) string {
 	var kinds []string
 	addKind := func(n uint64, name string) {
@@ -29,6 +29,9 @@ func DetailedText(b *volleyv1.Bill) string {
 	addKind(b.GetOutputTokens(), "output")
 	addKind(b.GetStatedTokens(), "stated")
 	text := describeUse(b, " ("+strings.Join(kinds, ", ")+")")
+	if b.GetUnpriced() > 0 {
+		text += "; " + render.Plural(b.GetUnpriced(), "request") + " not priced"
+	}
 	if b.GetReplayed() > 0 {
 		text += "; " + render.Plural(b.GetReplayed(), "kept answer") + " replayed at no cost"
 	}
