@@ -19,8 +19,12 @@ const (
 	excessDecay = 0.99
 	// typicalWeight is the weight of an answer in the moving average of costs.
 	typicalWeight = 1.0 / 8
-	// firstCalls is how many calls of a class may be in flight before any is measured. Each measured one adds as many.
+	// firstCalls is how many calls of a class may be in flight before any is measured. Each measured one adds at least as many.
 	firstCalls = 2
+	// Each measured answer allows as many more calls as would cost stepShare of the budget, up to maxCallsPerAnswer. It
+	// does not allow all, because short answers come first.
+	stepShare         = 0.1
+	maxCallsPerAnswer = 16
 	// minFreeCalls is how many calls must have cost nothing before their class is taken for free.
 	minFreeCalls = 10
 	// classRetention is how long measurements outlast the last call of their class.
@@ -108,11 +112,18 @@ func (c *callClass) reserveFor(b budgetState, margin float64) float64 {
 	return max(excess, min(max(margin, tailFactor*excess), largeAnswerShare*b.amount))
 }
 
+// keepsMaximum reports whether a call has stated the most that it costs, and none of its class has cost more than it said.
+func (c *callClass) keepsMaximum(risk *volleyv1.CostRisk, dimension string, price float64) bool {
+	return price > 0 && len(risk.GetGuess()) == 0 && c.largestExcess[dimension] == 0
+}
+
 // countTrusted returns how many more calls may be in flight, given how few have been measured. Any number may whose
 // whole margins fit, so a large budget delays nothing.
 func (c *callClass) countTrusted(b budgetState, price, margin float64) float64 {
 	count, margins := c.sumOpen(b.dimension)
-	return max(firstCalls*float64(c.measured+1)-count, (b.amount-b.used-margins)/max(price+margin, 1))
+	size := max(c.typical[b.dimension], c.largestExcess[b.dimension], 1)
+	step := min(max(stepShare*b.amount/size, firstCalls), maxCallsPerAnswer)
+	return max(firstCalls+step*float64(c.measured)-count, (b.amount-b.used-margins)/max(price+margin, 1))
 }
 
 func (c *callClass) isStale(now clock.Moment) bool {

@@ -68,7 +68,7 @@ func (r *callRisks) countSafe(now clock.Moment, w *request, b budgetState) uint3
 		own := r.classFor(now, classKeyOf(w), w.budgetOwners)
 		margin := amountOf(w.risk.GetMargin(), b.dimension)
 		reserve = own.reserveFor(b, margin)
-		if reserve > 0 {
+		if reserve > 0 && !own.keepsMaximum(w.risk, b.dimension, price) {
 			most = min(most, own.countTrusted(b, price, margin))
 		}
 	}

@@ -87,8 +87,13 @@
 // and sizes answers come. A forecast from the sizes so far could not promise that, since they may change in mid-run.
 // A seeded test checks it with the code of the workers (TestBudgetHoldsForAnswersOfAnySize in test/agree).
 //
-// Whether answers stay below 1 % is unknown at first. So a class of calls begins with two in flight, and each measured
-// answer allows two more (countTrusted in call_class.go). A guess stops no run: what the class has cost lately stands in for it.
+// Whether answers stay below 1 % is unknown at first. So calls without a maximum output begin with two in flight, or as
+// many as fit with their whole margins. Each measured answer allows 2 to 16 more, the more the cheaper it was
+// (countTrusted in call_class.go). A guess stops no run: what the class has cost lately stands in for it.
+//
+// Calls with a maximum skip that slow start, until one costs more than it said. They keep their 1 % until their worker has
+// measured an answer, because some servers do not count reasoning against the maximum. Any estimate without a guess
+// passes for a maximum.
 //
 // Each message of a worker repeats its calls in flight, so a new leader learns them, and only measures anew. An older
 // worker states no risks, and its estimates are taken as certain.

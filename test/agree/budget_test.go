@@ -334,3 +334,28 @@ func TestBudgetLetsHundredsOfCallsFlyWithinSeconds(t *testing.T) {
 		})
 	}
 }
+
+// Clients have timeouts, which also run while a call waits for its permit.
+func TestCheapCallsWaitForOneAnswerAtMost(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name               string
+		maxTokens, callers int
+		within             time.Duration // an answer takes a second
+	}{
+		{"a maximum", 50, 90, 900 * time.Millisecond},
+		{"no maximum", 0, 32, 1900 * time.Millisecond},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			b := &budgetRun{holder: "run", unit: "cost", amount: 100_000, workers: 2, callers: tt.callers}
+			b.makeCall = func(*rand.Rand, float64) paidCall {
+				return paidCall{model: "dear", prompt: 4, maxTokens: tt.maxTokens, input: 10, output: 20}
+			}
+			synctest.Test(t, func(*testing.T) { b.run(0, tt.within) })
+			if b.mostInFlight < b.callers {
+				t.Errorf("%d calls in flight, want %d", b.mostInFlight, b.callers)
+			}
+		})
+	}
+}
