@@ -97,7 +97,7 @@ func (cs *crawls) update(s *state.State, j *state.Job, c *crawl) {
 		lead = warmLead
 	}
 	c.queue.Update(cs.source.Now(), lead+2*cs.lag, siteturns.Tasks{
-		Ready: j.ReadyTasks(), Added: j.AddedRecords(), Leased: j.Leased(),
+		Ready: state.ListGrantableInAnyOrder(j), Added: j.AddedRecords(), Leased: j.Leased(),
 		LeaseOf: func(task, last uint64) uint64 { return findLeaseOf(s, j, task, last) },
 	})
 	c.noteWaiting(s, j)

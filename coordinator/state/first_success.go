@@ -30,11 +30,35 @@ func listGrantable(j *Job) *sharding.Set {
 		}
 		retries.Add(i)
 	}
+	return withoutWaitingRetries(j, ready, &retries)
+}
+
+// ListGrantableInAnyOrder is listGrantable for a job whose tasks are not granted by index, so that its retries may be
+// anywhere among the ready tasks. It is empty only if no task is ready, and must not be written to.
+func ListGrantableInAnyOrder(j *Job) *sharding.Set {
+	if !j.Spec.GetRenewsAnswers() || HasAnySuccess(j) {
+		return j.ready
+	}
+	var retries sharding.Set
+	for run := range j.ready.Ranges() {
+		for i := run.First; i < run.End() && retries.Len() <= maxRetriesBehindUntried; i++ {
+			if j.chunks[i>>chunkBits] == nil { // none of its tasks has run
+				i |= chunkLen - 1
+			} else if j.attemptOf(i) > 0 {
+				retries.Add(i)
+			}
+		}
+	}
+	return withoutWaitingRetries(j, j.ready, &retries)
+}
+
+// withoutWaitingRetries returns ready, without its retries if they have to wait.
+func withoutWaitingRetries(j *Job, ready, retries *sharding.Set) *sharding.Set {
 	canPass := retries.Len() <= maxRetriesBehindUntried && retries.Len() < ready.Len()
 	if retries.Empty() || !canPass || HasAnySuccess(j) {
 		return ready
 	}
 	untried := ready.Clone()
-	untried.Subtract(&retries)
+	untried.Subtract(retries)
 	return untried
 }

@@ -328,9 +328,6 @@ func (j *Job) FailedOn(i uint64) (worker uint32, isRetry bool) {
 	return r.worker, r.phase() == phaseWaiting && endedByItself(j.reasons[r.reason].status) && !j.checkpointOf(i).optional
 }
 
-// ReadyTasks are the tasks that may be leased now. They must not be written to.
-func (j *Job) ReadyTasks() *sharding.Set { return j.ready }
-
 // NextAttemptOf is the attempt as which a ready task would run.
 func (j *Job) NextAttemptOf(i uint64) uint32 { return uint32(j.attemptOf(i)) + 1 }
 

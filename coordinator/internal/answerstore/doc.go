@@ -21,8 +21,8 @@
 // when it runs again, and the one that it buys takes the place (renewal.go). That holds for a retry, a rerun, and a later
 // job that reuses the results of the others. A changed program reuses none, so it first gets the old answer. Nothing is
 // renewed until some record has succeeded, since a parser that fails on all would pay for each again. Until then, a few
-// retries wait behind untried tasks (listGrantable in package state). A record that still uses up its attempts before
-// any other has ended gets its new answer in the next run.
+// retries wait behind untried tasks (first_success.go in package state), also if sites take turns. A record that still
+// uses up its attempts before any other has ended gets its new answer in the next run.
 //
 // # Writes
 //

@@ -34,6 +34,7 @@ const (
 
 // Tasks is what the state has of a job.
 type Tasks struct {
+	// Ready are the tasks that may be granted. A retry that has to wait for a first success is not among them.
 	Ready *sharding.Set
 	// Added are the records that rows have added.
 	Added []string
