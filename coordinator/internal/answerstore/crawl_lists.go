@@ -23,7 +23,7 @@ func listsOf(j *state.Job) crawlLists {
 	if len(data.GetRefetched()) == 0 {
 		return crawlLists{}
 	}
-	return crawlLists{filter: data.GetRefetched(), seeds: data.GetRecords(), added: j.AddedRecords()}
+	return crawlLists{filter: rows.DecodeLists(data.GetRefetched()).Filter, seeds: data.GetRecords(), added: j.AddedRecords()}
 }
 
 // hasRecordOf reports whether a caller works on a list. A warm program may have several records at once, and its

@@ -88,6 +88,7 @@ func (j *growingJob) readNewRows(ctx context.Context) error {
 	if err := j.cursor.EachNewRow(ctx, j.grower.blobs, chunks, j.addRow); err != nil {
 		return err
 	}
+	j.graph.releaseKeptRoom()
 	found, note := j.graph.found, j.graph.growthNote()
 	for j.graph.found = nil; len(found) > recordsPerEntry; found = found[recordsPerEntry:] {
 		if err := j.writeEntry(ctx, found[:recordsPerEntry], 0, note); err != nil {

@@ -38,6 +38,8 @@
 //
 // The lists are named in DataSet.refetched, for which package answerstore hands out no page of an earlier job. Rows of
 // another program count for that too, so after an edit the lists reach the server while the items get kept pages.
+// A record that has no row in any job is a list if the last plan took it for one, so a list that fails is still known
+// when the older jobs are deleted. DataSet.refetched also says for how many lists package grower keeps room.
 //
 // # Metrics
 //

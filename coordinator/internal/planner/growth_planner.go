@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/filelist"
 	"github.com/volley-batch/volley/internal/data/rows"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -30,6 +31,8 @@ type growthPlanner struct {
 	counts  *volleyv1.RecordPlan
 	// forbiddenRows counts the rows that forbid their reuse, of those that could be reused.
 	forbiddenRows uint64
+	// knownLists are the lists of the newest job that was planned with some.
+	knownLists rows.Filter
 }
 
 // growthSource is an earlier job that has done some records.
@@ -56,6 +59,7 @@ type linkedRecord struct {
 	reached        bool
 	hasLostOutputs bool
 	// hasRow: a row of it has been read. isList: such a row forbids its reuse, be it that of another program.
+	// Without a row, knownLists decides.
 	hasRow, isList bool
 	// isRefetched: it runs although it has a source, whose row says so.
 	isRefetched bool
@@ -90,9 +94,10 @@ func planGrowingMap(ctx context.Context, pl *Planner, out *plan, now *comparison
 	if err != nil {
 		return err
 	}
-	first, later := g.chooseRecords(seeds)
+	g.markListsWithoutRows()
+	chosen := g.chooseRecords(seeds)
 	c, lost := g.counts, 0
-	for _, record := range slices.Concat(first, later) {
+	for _, record := range slices.Concat(chosen.first, chosen.lists, chosen.others) {
 		c.Total++
 		if record.hasLostOutputs {
 			lost++
@@ -109,14 +114,17 @@ func planGrowingMap(ctx context.Context, pl *Planner, out *plan, now *comparison
 	if g.forbiddenRows > 0 && !g.isIncremental() {
 		r.Reasons = append(r.Reasons, `rows with "reuse": false are reused too, unless the job has the edition or map.grow.incremental`)
 	}
+	if chosen.doneWithoutRoom > 0 && g.isIncremental() {
+		r.Reasons = append(r.Reasons, "maxRecords has no room for "+render.Plural(chosen.doneWithoutRoom, "done record")+": raise it to keep all")
+	}
 	if lost > 0 {
 		r.Reasons = append(r.Reasons, fmt.Sprintf(lostOutputsReason, lost))
 	}
 	r.Records, r.Total, r.Reused, r.NewPoints, r.Changed, r.Failed, r.InProgress = c, c.Total, c.Reused, c.NewRecords, c.Changed, c.Failed, c.InProgress
-	if err := g.reuseDone(out, first); err != nil {
+	if err := g.reuseDone(out, chosen.first); err != nil {
 		return err
 	}
-	out.records.refetched = g.filterOfLists(seeds)
+	out.records.refetched = rows.Lists{Filter: g.filterOfLists(seeds), Expected: uint64(len(chosen.lists))}.Encode()
 	return nil
 }
 
@@ -124,7 +132,16 @@ func (g *growthPlanner) isIncremental() bool {
 	return g.now.Spec.GetSpace().GetMap().GetGrow().GetIncremental()
 }
 
-// filterOfLists returns DataSet.refetched.
+// markListsWithoutRows finds the lists that have failed or not run in all jobs that are left.
+func (g *growthPlanner) markListsWithoutRows() {
+	if !g.isIncremental() {
+		return
+	}
+	for id, r := range g.records {
+		r.isList = r.isList || (!r.hasRow && g.knownLists.MayContain(id))
+	}
+}
+
 func (g *growthPlanner) filterOfLists(seeds []rows.Identity) rows.Filter {
 	var lists []rows.Identity
 	for i, id := range seeds {
@@ -152,6 +169,9 @@ func (g *growthPlanner) readJob(ctx context.Context, j *earlierJob) error {
 	eng, blobs := g.planner.engine, g.planner.maps.blobs
 	if points.DataOf(j.Spec) == nil {
 		return nil // it has never read its records
+	}
+	if len(g.knownLists) == 0 {
+		g.knownLists = rows.DecodeLists(points.DataOf(j.Spec).GetRefetched()).Filter
 	}
 	p, err := g.planner.points.Get(j.ID, j.Spec)
 	if err != nil {
@@ -252,31 +272,43 @@ func (g *growthPlanner) readRows(ctx context.Context, s *growthSource, records m
 	return jobresults.EachRow(ctx, g.planner.maps.blobs, s.chunks, readRow)
 }
 
-// chooseRecords returns the records with which the job begins, and those that rows are expected to add. Where
-// maxRecords has no room for all, done ones come first, but leave room for the lists.
-func (g *growthPlanner) chooseRecords(seeds []rows.Identity) (first, later []*linkedRecord) {
+// chosenRecords are the records of a plan.
+type chosenRecords struct {
+	// The job begins with first. Rows are expected to add lists and others.
+	first, lists, others []*linkedRecord
+	// doneWithoutRoom counts the done records that are left out, since maxRecords was lowered or the table has grown.
+	doneWithoutRoom uint64
+}
+
+// chooseRecords gives the room of maxRecords to the seeds, the done records, the lists and the others, in this order.
+func (g *growthPlanner) chooseRecords(seeds []rows.Identity) chosenRecords {
 	reached := g.followLinks(seeds)
-	first = slices.Clone(reached[:len(seeds)])
-	var lists []*linkedRecord
+	first := slices.Clone(reached[:len(seeds)])
+	var lists, others []*linkedRecord
 	for _, r := range reached[len(seeds):] {
 		switch {
 		case r.isReused():
 			first = append(first, r)
-		case r.isRefetched:
+		case r.isList:
 			lists = append(lists, r)
 		default:
-			later = append(later, r)
+			others = append(others, r)
 		}
 	}
-	first = append(first, g.findUnlisted()...)
-	room := int(g.now.Spec.GetSpace().GetMap().GetGrow().GetMaxRecords())
-	first = first[:min(len(first), max(room-len(lists), len(seeds)))]
+	hasLists := g.forbiddenRows > 0 || slices.ContainsFunc(reached, func(r *linkedRecord) bool { return r.isList })
+	if g.isIncremental() && hasLists {
+		first = append(first, g.findUnlisted()...)
+	}
+	room := max(int(g.now.Spec.GetSpace().GetMap().GetGrow().GetMaxRecords()), len(seeds))
+	doneWithoutRoom := max(len(first)-room, 0)
+	first = first[:len(first)-doneWithoutRoom]
 	// In their earlier order, they are reused in few runs.
 	slices.SortFunc(first[len(seeds):], func(a, b *linkedRecord) int {
 		return cmp.Or(cmp.Compare(b.source.job, a.source.job), cmp.Compare(a.index, b.index))
 	})
-	later = append(lists, later...)
-	return first, later[:min(len(later), room-len(first))]
+	lists = lists[:min(len(lists), room-len(first))]
+	others = others[:min(len(others), room-len(first)-len(lists))]
+	return chosenRecords{first: first, lists: lists, others: others, doneWithoutRoom: uint64(doneWithoutRoom)}
 }
 
 // followLinks returns the seeds, and then the records to which earlier rows lead within maxDepth, the nearest first.
@@ -302,11 +334,8 @@ func (g *growthPlanner) followLinks(seeds []rows.Identity) (reached []*linkedRec
 	return reached
 }
 
-// findUnlisted returns the done records that followLinks has not reached, if the crawl has lists that are fetched again.
+// findUnlisted returns the done records that followLinks has not reached.
 func (g *growthPlanner) findUnlisted() (unlisted []*linkedRecord) {
-	if !g.isIncremental() || g.forbiddenRows == 0 {
-		return nil
-	}
 	for _, s := range g.sources {
 		if !s.isSameCrawl {
 			continue

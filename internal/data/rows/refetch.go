@@ -43,6 +43,30 @@ func IdentityOfSeed(index uint64) Identity {
 	return Identity(sum[:])
 }
 
+// Lists is what the plan of an incremental crawl knows of the records that run in every job.
+type Lists struct {
+	Filter
+	// Expected is how many of them rows are expected to add to the job.
+	Expected uint64
+}
+
+// Encode returns DataSet.refetched: Expected as a varint, and then the filter. It is nil if there are no lists.
+func (l Lists) Encode() []byte {
+	if len(l.Filter) == 0 {
+		return nil
+	}
+	return append(binary.AppendUvarint(nil, l.Expected), l.Filter...)
+}
+
+// DecodeLists reads the result of Lists.Encode, and shares its bytes. What is malformed has no lists.
+func DecodeLists(refetched []byte) Lists {
+	expected, n := binary.Uvarint(refetched)
+	if n <= 0 {
+		return Lists{}
+	}
+	return Lists{Filter: refetched[n:], Expected: expected}
+}
+
 const (
 	// With filterBytesPerRecord, about one of a million other records is taken for a member.
 	filterBytesPerRecord = 16

@@ -57,3 +57,17 @@ func TestFilter(t *testing.T) {
 		}
 	}
 }
+
+func TestListsAreDecoded(t *testing.T) {
+	t.Parallel()
+	id := IdentityOfSeed(1)
+	got := DecodeLists(Lists{Filter: NewFilter([]Identity{id}), Expected: 300}.Encode())
+	if got.Expected != 300 || !got.MayContain(id) || got.MayContain(IdentityOfSeed(2)) {
+		t.Errorf("got %v", got)
+	}
+	for _, empty := range [][]byte{Lists{}.Encode(), {0x80}} {
+		if got := DecodeLists(empty); got.Expected != 0 || got.MayContain(id) {
+			t.Errorf("%v: got %v", empty, got)
+		}
+	}
+}
