@@ -1687,13 +1687,13 @@ func (c *Client) ResumeLimit(ctx context.Context, l *volleyv1.Limit) (*volleyv1.
 }
 
 // DeleteLimit deletes a limit. Without force it fails while unfinished jobs use
-// the limit. It is never retried: a second call would not find it.
+// the limit.
 func (c *Client) DeleteLimit(ctx context.Context, name string, force bool) error {
 	_, err := call(ctx, c, "delete limit "+name, c.limits.DeleteLimit, &volleyv1.DeleteLimitRequest{Name: name, Force: force})
 	return err
 }
 
-// ForgetAnswer deletes one answer that a limit has kept. It is never retried: a second call would not find it.
+// ForgetAnswer deletes one answer that a limit has kept.
 func (c *Client) ForgetAnswer(ctx context.Context, req *volleyv1.ForgetAnswerRequest) (*volleyv1.ForgetAnswerResponse, error) {
 	return call(credential.WithUser(ctx), c, "forget an answer of limit "+req.GetLimit(), c.answers.ForgetAnswer, req)
 }

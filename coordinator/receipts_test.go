@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/dispatch/workertest"
 	"github.com/volley-batch/volley/internal/cluster/idempotency"
 	"github.com/volley-batch/volley/internal/image/imagespec"
+	"github.com/volley-batch/volley/internal/job/answername"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -75,6 +76,17 @@ func createLimit(ctx context.Context, c *client.Client) error {
 	return errorOf(c.CreateLimit(ctx, &volleyv1.Limit{Name: "licence", Concurrency: 3}))
 }
 
+func keepAndForgetAnswer(ctx context.Context, c *client.Client) error {
+	key := &volleyv1.AnswerKey{Limit: "llm", Request: make([]byte, sha256.Size)}
+	put := &volleyv1.PutAnswerRequest{Key: key, Caller: &volleyv1.Caller{Job: 1}, Sealed: []byte("broken")}
+	return errors.Join(
+		errorOf(c.CreateLimit(ctx, &volleyv1.Limit{Name: "llm", Concurrency: 1, KeepAnswers: &volleyv1.AnswerKeeping{}})),
+		submitSpec(ctx, c, array(1)),
+		errorOf(volleyv1.NewAnswerServiceClient(c.Conn()).PutAnswer(ctx, put)),
+		errorOf(c.ForgetAnswer(ctx, &volleyv1.ForgetAnswerRequest{Limit: "llm", Answer: answername.Of(key.GetRequest(), put.GetSealed())})),
+	)
+}
+
 func createReceiver(ctx context.Context, c *client.Client) error {
 	channel := &volleyv1.Channel{Kind: &volleyv1.Channel_Command{Command: &volleyv1.CommandChannel{Run: "true"}}}
 	return errorOf(c.PutReceiver(ctx, &volleyv1.Receiver{Name: "me", Channel: channel}))
@@ -123,7 +135,8 @@ var repeatedWrites = map[string]func(context.Context, *client.Client) error{
 	"DeleteLimit": func(ctx context.Context, c *client.Client) error {
 		return errors.Join(createLimit(ctx, c), c.DeleteLimit(ctx, "licence", false))
 	},
-	"PutReceiver": createReceiver,
+	"ForgetAnswer": keepAndForgetAnswer,
+	"PutReceiver":  createReceiver,
 	"DeleteReceiver": func(ctx context.Context, c *client.Client) error {
 		return errors.Join(createReceiver(ctx, c), c.DeleteReceiver(ctx, "me"))
 	},

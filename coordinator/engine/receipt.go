@@ -50,6 +50,22 @@ func WithResponse(ctx context.Context, response proto.Message) context.Context {
 	return WithResponder(ctx, func(*state.State, state.Result) proto.Message { return response })
 }
 
+// KeepReceipt journals the response of a call that has made its change outside the journal, if the call has a key.
+// Without the receipt a repeated call is carried out again, which must be harmless.
+func (e *Engine) KeepReceipt(ctx context.Context, response proto.Message) {
+	key := receiptOrderOf(ctx).key
+	if key == "" {
+		return
+	}
+	encoded, err := proto.Marshal(response)
+	if err != nil {
+		return // the server cannot send it either
+	}
+	receipt := &journalv1.Receipt{Key: key, Response: encoded, ExpiresAt: time.Now().Add(idempotency.KeyLifetime).UnixMilli()}
+	entry := &journalv1.Entry{Op: &journalv1.Entry_Receipt{Receipt: receipt}}
+	_, _ = e.wait(context.WithoutCancel(ctx), e.interactive, command{entry: entry}) // a client that was cut off needs it most
+}
+
 // addTo returns views that also journal the receipt, if the order is complete.
 func (o receiptOrder) addTo(views Views, core *Core, now time.Time) Views {
 	if o.respond == nil {

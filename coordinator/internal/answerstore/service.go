@@ -15,6 +15,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/internal/jobspec"
 	"github.com/volley-batch/volley/coordinator/internal/request"
@@ -35,6 +36,7 @@ const (
 type Engine interface {
 	View(ctx context.Context, f func(*state.State)) error
 	LeadingSince() time.Time
+	KeepReceipt(ctx context.Context, response proto.Message)
 }
 
 // Service implements AnswerService.
@@ -382,8 +384,14 @@ func (s *Service) ForgetAnswer(ctx context.Context, req *volleyv1.ForgetAnswerRe
 		if !bytes.HasPrefix(digest, requestStart) {
 			continue
 		}
-		if size, err := s.emptyAnswer(ctx, shelfPrefix, digest, req.GetAnswer()); err != nil || size > 0 {
-			return &volleyv1.ForgetAnswerResponse{Bytes: size}, request.ToStatus(err)
+		size, err := s.emptyAnswer(ctx, shelfPrefix, digest, req.GetAnswer())
+		if err != nil {
+			return nil, request.ToStatus(err)
+		}
+		if size > 0 {
+			gone := &volleyv1.ForgetAnswerResponse{Bytes: size}
+			s.Engine.KeepReceipt(ctx, gone) // a second try would not find the answer
+			return gone, nil
 		}
 	}
 	return nil, status.Errorf(codes.NotFound, "limit %s keeps no answer %s for you: it was forgotten or replaced, or is another user's", req.GetLimit(), req.GetAnswer())

@@ -7,8 +7,9 @@
 // response, from this coordinator or from the next. A call without a receipt has changed nothing, and is carried out.
 //
 // A response without fields needs no code in its handler. Any other handler passes its response to
-// engine.WithResponse, unless a second call changes nothing and answers alike. TestEveryWriteActsOnce in package
-// coordinator fails for a method that is not accounted for.
+// engine.WithResponse, unless a second call changes nothing and answers alike. One whose change is not in the journal
+// calls Engine.KeepReceipt after it. TestEveryWriteActsOnce in package coordinator
+// fails for a method that is not accounted for.
 //
 // The receipts of all callers share one table, so only a coordinator without certificates, which has one user, has a
 // Gate. A Gate is safe for concurrent use.
