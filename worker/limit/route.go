@@ -295,6 +295,7 @@ func (r *route) sendOnce(req *http.Request, b *requestBody, cost *requestCost, c
 		if cause := context.Cause(c.ctx); c.err == nil && errors.Is(cause, errSlotLost) {
 			c.err = cause
 		}
+		c.billIfCutOff()
 		c.end()
 		return nil, cmp.Or(c.err, err)
 	}

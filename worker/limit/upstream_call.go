@@ -36,11 +36,19 @@ func (c *upstreamCall) awaitTurn() (Permit, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.isUnderPricesOrBudget(p) {
+		c.tries.Meter()
+	}
 	if err := c.tries.BeginTry(); err != nil {
 		refundPermit(p)
 		return nil, err
 	}
 	return p, nil
+}
+
+func (c *upstreamCall) isUnderPricesOrBudget(p Permit) bool {
+	held, ok := p.(*Reservation)
+	return (ok && held.block.isBudgeted) || (c.cost != nil && c.cost.hasPrices())
 }
 
 // takePermit waits for a permit. A request under no limit gets noPermit.
@@ -174,6 +182,14 @@ func (c *upstreamCall) settleBilled(o outcome) {
 		p.reportMeasured(measureCall(c.cost, o))
 	}
 	c.route.requester.addToBill(c.route.limit, c.cost.billFor(o))
+}
+
+// billIfCutOff bills the estimate of a metered call that was sent, and cancelled before its response. Its server will
+// charge for it, and its limit keeps that estimate.
+func (c *upstreamCall) billIfCutOff() {
+	if c.tries.IsMetered() && !c.begun.IsZero() && c.ctx.Err() != nil {
+		c.route.requester.addToBill(c.route.limit, c.cost.billFor(outcome{usage: c.cost.estimate, model: c.cost.request.Model, isEstimated: true}))
+	}
 }
 
 // settleUnbilled credits the whole estimated cost of a request.

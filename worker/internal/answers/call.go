@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -49,6 +50,8 @@ type Call struct {
 	client  context.Context // ends when the client leaves
 	cancel  context.CancelFunc
 	done    chan struct{}
+	// isMetered is set while its answer must be read for its usage, even if its client leaves.
+	isMetered atomic.Bool
 
 	since    *ending   // when it began
 	exchange *exchange // nil: nothing will be blamed on it
@@ -73,6 +76,17 @@ func (c *Call) BeginTry() error {
 	}
 	return c.process.admitCall(c)
 }
+
+// Meter says that a bill or a budget depends on the usage in the answer, if this is a model call. It is called before
+// BeginTry. c may be nil.
+func (c *Call) Meter() {
+	if c != nil {
+		c.isMetered.Store(c.request.Kind == ModelCall)
+	}
+}
+
+// IsMetered reports whether Meter has had an effect. c may be nil.
+func (c *Call) IsMetered() bool { return c != nil && c.isMetered.Load() }
 
 // EndTry notes that the server has not served the request. c may be nil.
 func (c *Call) EndTry() {
@@ -251,6 +265,9 @@ func (c *Call) buyAnswer(req *http.Request, send Sender, stale *volleyv1.Answer)
 		c.finish()
 		return nil, err
 	}
+	if isStream(resp) && c.client.Err() == nil {
+		c.isMetered.Store(false) // a client that leaves a stream wants the model to stop writing
+	}
 	if resp.StatusCode/100 == 2 {
 		from := boughtReplayable
 		if c.source == nil {
@@ -278,7 +295,7 @@ func (c *Call) buyAnswer(req *http.Request, send Sender, stale *volleyv1.Answer)
 		c.process.endTry(c) // a download may take hours
 	}
 	if resp.StatusCode != http.StatusSwitchingProtocols {
-		resp.Body = newFinishingBody(resp.Body, c.finish)
+		resp.Body = newFinishingBody(resp.Body, c.finish, c.IsMetered())
 	}
 	return resp, nil
 }

@@ -10,7 +10,8 @@
 // [Keeper.SpareRepeat] may end that search, and the bill counts the calls that it repeats.
 //
 // A server bills a request whether or not its client waits. So a request that is under way outlives its client and its
-// process, and a task that is stopped first gets its answers, see [Keeper.Hold].
+// process, and a task that is stopped first gets its answers, see [Keeper.Hold]. That holds if its answer can be replayed,
+// or if a bill needs its usage, see [Call.Meter].
 //
 // # Answers that a program cannot use
 //

@@ -321,3 +321,57 @@ func TestFailuresWithStatus200(t *testing.T) {
 		}
 	}
 }
+
+func TestAbandonedCallIsReadIfMetered(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name, contentType string
+		kind              Kind
+		isMetered         bool
+		timeout           time.Duration
+		wantsEnd          bool
+	}{
+		{"a timeout", "application/json", ModelCall, true, time.Second, true},
+		{"a timeout in the body", "application/json", ModelCall, true, answerTime + time.Second, true},
+		{"a stream that has not begun", "text/event-stream", ModelCall, true, time.Second, true},
+		{"a stream that is left", "text/event-stream", ModelCall, true, answerTime + time.Second, false},
+		{"no prices or budget", "application/json", ModelCall, false, time.Second, false},
+		{"no model call", "application/json", Write, true, time.Second, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				var keeper Keeper
+				keeper.BeginProcess(Program{Patience: time.Minute})
+				defer keeper.EndProcess()
+				body, server := io.Pipe()
+				send := func(req *http.Request, c *Call) (*http.Response, error) {
+					if tt.isMetered {
+						c.Meter()
+					}
+					if err := c.BeginTry(); err != nil {
+						return nil, err
+					}
+					context.AfterFunc(req.Context(), func() { _ = body.Close() })
+					<-time.After(answerTime)
+					return &http.Response{StatusCode: http.StatusOK, Header: http.Header{"Content-Type": {tt.contentType}}, Body: body}, nil
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), tt.timeout)
+				defer cancel()
+				go func() {
+					req := httptest.NewRequestWithContext(ctx, http.MethodPost, "/", nil)
+					if resp, err := keeper.RoundTrip(req, Request{Kind: tt.kind}, send); err == nil {
+						<-ctx.Done()
+						_ = resp.Body.Close()
+					}
+				}()
+				<-time.After(2 * answerTime)
+				_, err := io.WriteString(server, "usage")
+				_ = server.Close()
+				if (err == nil) != tt.wantsEnd {
+					t.Errorf("writing the end of the answer: %v", err)
+				}
+			})
+		})
+	}
+}

@@ -76,12 +76,16 @@ func (p *process) endTry(c *Call) {
 	}
 }
 
-// noteClientLeft cancels a call, unless its answer is under way and may be of use.
+// noteClientLeft cancels a call, unless its answer is under way and is metered or may be of use.
 func (p *process) noteClientLeft(c *Call) {
 	defer c.cancel()
 	p.mu.Lock()
 	isUnderWay := p.underWay[c]
 	p.mu.Unlock()
+	if isUnderWay && c.IsMetered() {
+		p.awaitCall(c, maxAbandoned)
+		return
+	}
 	if !isUnderWay || c.source == nil {
 		return
 	}
