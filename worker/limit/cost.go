@@ -56,6 +56,7 @@ type outcome struct {
 	isEstimated bool // the server has not stated all of usage
 	isWhole     bool // otherwise usage may be too low
 	isDocument  bool // it was JSON, and no stream of events
+	lacksCredit bool // an event has said that the account has none
 }
 
 func parseCostHeader(text string) (costs []*volleyv1.Cost, err error) {
@@ -220,6 +221,9 @@ func (c *requestCost) billFor(o outcome) *volleyv1.Bill {
 	}
 	if c.named && u.Total() == 0 {
 		bill.StatedTokens = findCost(c.costs, tokensDimension).GetAmount()
+	}
+	if o.lacksCredit && c.request.MayAskModel {
+		bill.NoCredit = 1
 	}
 	if o.isEstimated {
 		bill.Estimated = 1

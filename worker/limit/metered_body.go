@@ -28,6 +28,8 @@ type meteredBody struct {
 	answer     *tokenmeter.Answer // nil: it has been reported
 	unread     int64              // bytes; negative: not known
 	compressed []byte
+	// lacksCredit is for the outcome.
+	lacksCredit bool
 }
 
 // meterResponse calls report when the outcome of a successful request is known.
@@ -59,6 +61,7 @@ func (b *meteredBody) Read(p []byte) (int, error) {
 		b.compressed = append(b.compressed, p[:n]...)
 	} else {
 		_, _ = b.answer.Write(p[:n])
+		b.lacksCredit = b.lacksCredit || (b.isStream && eventsSayNoCredit(p[:n]))
 	}
 	b.unread -= int64(n)
 	switch {
@@ -87,7 +90,7 @@ func (b *meteredBody) reportOutcome(isWhole bool) {
 		}
 		isWhole = (isWhole && errors.Is(err, io.EOF)) || b.answer.IsOver()
 	}
-	o := outcome{model: b.answer.Model(), isWhole: isWhole, isDocument: !b.isStream}
+	o := outcome{model: b.answer.Model(), isWhole: isWhole, isDocument: !b.isStream, lacksCredit: b.lacksCredit}
 	o.usage, o.isEstimated = b.answer.Usage()
 	b.answer = nil
 	b.compressed = nil

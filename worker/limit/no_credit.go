@@ -3,6 +3,7 @@
 package limit
 
 import (
+	"bytes"
 	"net/http"
 	"time"
 
@@ -17,12 +18,16 @@ const creditRetryPause = time.Minute
 var noCreditRE = lazyregexp.New(`(?i)"(?:type|code|error_code|reason)"\s*:\s*"(?:` +
 	`insufficient_quota|billing_hard_limit_reached|billing_not_active|` + // OpenAI
 	`billing_error|enforced_spend_limit_reached|` + // Anthropic
+	`exceeded_current_quota_error|` + // Moonshot
 	`billing_disabled` + // Google
 	`)"|"message"\s*:\s*"(?:` +
 	`your credit balance is too low|you have reached your specified (?:workspace )?API usage limits|` + // Anthropic
 	`your prepayment credits are depleted|your [a-z ]+ has exceeded its (?:monthly )?spending cap|` + // Google
 	`key limit exceeded \(` + // OpenRouter
-	`)`)
+	`)|"(?:error|message)"\s*:\s*"your team \S+ has either used all available credits`) // xAI
+
+// vagueNoCreditRE matches the codes of Z.ai and LiteLLM, which may mean something else at an API that sells nothing.
+var vagueNoCreditRE = lazyregexp.New(`"code"\s*:\s*"1113"|"type"\s*:\s*"budget_exceeded"`)
 
 // tokenRateRE matches the refusals for a rate of tokens to which Alibaba gives OpenAI's code insufficient_quota.
 var tokenRateRE = lazyregexp.New(`(?i)allocated quota exceeded|#token-limit`)
@@ -35,7 +40,14 @@ func saysNoCredit(resp *http.Response, isPaidAPI bool) bool {
 		return isPaidAPI && resp.Header.Get("Retry-After") == ""
 	case http.StatusBadRequest, http.StatusForbidden, http.StatusTooManyRequests:
 		text := peekData(resp)
-		return noCreditRE.Match(text) && !tokenRateRE.Match(text)
+		return namesLackOfCredit(text) || (isPaidAPI && vagueNoCreditRE.Match(text))
 	}
 	return false
 }
+
+// eventsSayNoCredit is saysNoCredit for a piece of a stream, in which OpenAI refuses after the status 200.
+func eventsSayNoCredit(events []byte) bool {
+	return bytes.Contains(events, []byte(`"insufficient_quota"`)) && namesLackOfCredit(events)
+}
+
+func namesLackOfCredit(text []byte) bool { return noCreditRE.Match(text) && !tokenRateRE.Match(text) }

@@ -38,6 +38,12 @@ func TestSaysNoCredit(t *testing.T) {
 		{name: "Google without billing", status: 403, body: `{"error": {"details": [{"reason": "BILLING_DISABLED"}]}}`, want: true},
 		{name: "Google's rate", status: 429, body: withMessage("You exceeded your current quota, please check your plan and billing details.")},
 		{name: "Alibaba's rate", status: 429, body: `{"error": {"code": "insufficient_quota", "message": "Allocated quota exceeded"}}`},
+		{name: "Z.ai", status: 429, body: `{"error": {"code": "1113", "message": "Insufficient balance or no resource package."}}`, want: true},
+		{name: "Z.ai's rate", status: 429, body: `{"error": {"code": "1302", "message": "High concurrency usage of this API"}}`},
+		{name: "that code elsewhere", status: 400, body: `{"code": "1113"}`, isWebSite: true},
+		{name: "Moonshot", status: 429, body: `{"error": {"type": "exceeded_current_quota_error"}}`, want: true},
+		{name: "xAI", status: 429, body: `{"error": "Your team t1 has either used all available credits or reached its monthly spending limit."}`, want: true},
+		{name: "LiteLLM", status: 429, body: `{"error": {"type": "budget_exceeded", "code": "429"}}`, want: true},
 		{name: "a 402 that passes", status: 402, retryAfter: "5"},
 		{name: "a page for sale", status: 402, isWebSite: true},
 		{name: "an answer about it", status: 200, body: openAINoCredit},
@@ -113,6 +119,26 @@ func TestRefusalForCreditReachesOnlyProgramsThatGoOn(t *testing.T) {
 				t.Errorf("status %d after %d tries, want %d after %d", got, tries, wantStatus, wantTries)
 			}
 		})
+	}
+}
+
+func TestLackOfCreditInAStream(t *testing.T) {
+	t.Parallel()
+	for event, want := range map[string]uint64{
+		openAINoCredit: 1,
+		`{"choices": [{"delta": {"content": "{\"type\": \"insufficient_quota\"}"}}]}`:      0,
+		`{"error": {"code": "insufficient_quota", "message": "Allocated quota exceeded"}}`: 0,
+	} {
+		upstream := serve(t, false, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "text/event-stream")
+			_, _ = io.WriteString(w, "data: "+event+"\n\n")
+		})
+		taker := newBillingTaker()
+		base, _ := newProxyOf(t, Requester{Taker: taker, Job: 3}, upstream, "")
+		fetch(t, client(t), http.MethodPost, base+"/v1/chat/completions", `{"model": "m", "messages": []}`)
+		if got := taker.await(func(b *volleyv1.Bill) bool { return b.GetRequests() > 0 }); got.GetNoCredit() != want {
+			t.Errorf("%s: bill %v", event, got)
+		}
 	}
 }
 
