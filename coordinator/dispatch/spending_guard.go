@@ -32,7 +32,7 @@ type spendingGuard struct {
 	loop *reconcile.Queue[uint64]
 
 	mu sync.Mutex
-	// unseen has the jobs of state.AwaitsFirstRequest. A new leader begins anew.
+	// unseen has the jobs of state.AwaitsFirstRequest and state.UnusedSharedLimit. A new leader begins anew.
 	unseen map[uint64]*unseenWork
 }
 
@@ -41,6 +41,8 @@ type unseenWork struct {
 	// doneBefore is the work of earlier runs and leaders.
 	doneBefore     uint64
 	firstSuccessAt time.Time
+	// sharedLimit is set for a step that may rightly send nothing, and so is never stopped.
+	sharedLimit string
 }
 
 // isBypass judges a job that has finished done records or tasks of total, and runs so many tasks.
@@ -69,7 +71,12 @@ func (g *spendingGuard) noteChange(st *state.State, id uint64) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if j == nil || !state.AwaitsFirstRequest(st, j) {
+	awaitsRequest := j != nil && state.AwaitsFirstRequest(st, j)
+	sharedLimit := ""
+	if j != nil && !awaitsRequest {
+		sharedLimit = state.UnusedSharedLimit(st, j)
+	}
+	if !awaitsRequest && sharedLimit == "" {
 		if g.unseen[id] != nil {
 			delete(g.unseen, id)
 			g.d.waits.SetJobWarning(id, nil)
@@ -79,7 +86,7 @@ func (g *spendingGuard) noteChange(st *state.State, id uint64) {
 	done, _ := state.CountOwnWork(j)
 	switch u := g.unseen[id]; {
 	case u == nil:
-		g.unseen[id] = &unseenWork{doneBefore: done}
+		g.unseen[id] = &unseenWork{doneBefore: done, sharedLimit: sharedLimit}
 	case done > u.doneBefore:
 		if u.firstSuccessAt.IsZero() {
 			u.firstSuccessAt = time.Now()
@@ -92,7 +99,7 @@ func (g *spendingGuard) checkJob(ctx context.Context, id uint64) (next time.Time
 	var fatal *volleyv1.Finding
 	err = g.d.engine.View(ctx, func(st *state.State) {
 		if j := st.Job(id); j != nil {
-			fatal, next = g.judgeJob(j)
+			fatal, next = g.judgeJob(st, j)
 		}
 	})
 	if fatal != nil {
@@ -102,7 +109,7 @@ func (g *spendingGuard) checkJob(ctx context.Context, id uint64) (next time.Time
 }
 
 // judgeJob returns the finding for which to stop a job, or else when to look again.
-func (g *spendingGuard) judgeJob(j *state.Job) (fatal *volleyv1.Finding, next time.Time) {
+func (g *spendingGuard) judgeJob(st *state.State, j *state.Job) (fatal *volleyv1.Finding, next time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	u := g.unseen[j.ID]
@@ -115,6 +122,14 @@ func (g *spendingGuard) judgeJob(j *state.Job) (fatal *volleyv1.Finding, next ti
 	}
 	done, total := state.CountOwnWork(j)
 	if !u.isBypass(now, done, total, j.Counts().GetRunning()) {
+		return nil, time.Time{}
+	}
+	if u.sharedLimit != "" {
+		of := j.Spec.GetStepOf()
+		if flow := st.Job(of.GetJob()); flow != nil {
+			step := flow.Spec.GetFlow().GetSteps()[of.GetIndex()]
+			g.d.waits.SetJobWarning(j.ID, bill.WarnOfStepWithoutRequests(step.GetName(), u.sharedLimit))
+		}
 		return nil, time.Time{}
 	}
 	bypass := bill.WarnOfBypass(j.RecordCounts() != nil)

@@ -103,6 +103,28 @@ func AwaitsFirstRequest(st *State, j *Job) bool {
 	return isExpected
 }
 
+// UnusedSharedLimit is for a live step that shares its `proxy` with all steps, and so may rightly send nothing. It returns
+// a limit under a budget that no step of the flow has asked yet, or "".
+func UnusedSharedLimit(st *State, j *Job) (limit string) {
+	if len(j.Spec.GetProxy()) == 0 || j.Spec.GetStepOf() == nil || !isJudgedWhileRunning(j) || j.cancel {
+		return ""
+	}
+	flow := st.Job(j.Spec.GetStepOf().GetJob())
+	if flow == nil {
+		return ""
+	}
+	for _, host := range j.Spec.GetProxy() {
+		if bill.Under(j.bill.GetLimits(), host.GetLimit()) != nil || bill.Under(flow.bill.GetLimits(), host.GetLimit()) != nil {
+			return ""
+		}
+		isUnderBudget := flow.Spec.GetBudget() != nil || hasMoneyBudget(st, host.GetLimit())
+		if limit == "" && isUnderBudget && isNamedByAllSteps(flow, host) {
+			limit = host.GetLimit()
+		}
+	}
+	return limit
+}
+
 func hasMoneyBudget(st *State, limit string) bool {
 	l := st.Limits().Get(limit)
 	return l != nil && slices.ContainsFunc(l.Limit.GetRates(), (*volleyv1.Rate).GetMoney)

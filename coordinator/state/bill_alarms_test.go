@@ -89,6 +89,7 @@ func TestAwaitsFirstRequest(t *testing.T) {
 		seen         string // a limit on the bill
 		isLimitBound bool
 		want         bool
+		wantShared   string
 	}{
 		{name: "a budget and a proxy", spec: &volleyv1.JobSpec{Budget: budget, Proxy: proxy}, want: true},
 		{name: "a request has come", spec: &volleyv1.JobSpec{Budget: budget, Proxy: proxy}, seen: "llm"},
@@ -99,7 +100,9 @@ func TestAwaitsFirstRequest(t *testing.T) {
 		{name: "the limit's budget", spec: &volleyv1.JobSpec{Proxy: proxy}, isLimitBound: true, want: true},
 		{name: "the step that asks", spec: &volleyv1.JobSpec{Proxy: proxy}, flow: flowOf(budget, asking, other), want: true},
 		{name: "another step", spec: &volleyv1.JobSpec{}, flow: flowOf(budget, asking, other)},
-		{name: "all steps inherit the proxy", spec: &volleyv1.JobSpec{Proxy: proxy}, flow: flowOf(budget, asking, asking), isLimitBound: true},
+		{name: "all steps inherit the proxy", spec: &volleyv1.JobSpec{Proxy: proxy}, flow: flowOf(budget, asking, asking), isLimitBound: true, wantShared: "llm"},
+		{name: "such a step has asked", spec: &volleyv1.JobSpec{Proxy: proxy}, flow: flowOf(budget, asking, asking), seen: "llm"},
+		{name: "such a step without any budget", spec: &volleyv1.JobSpec{Proxy: proxy}, flow: flowOf(nil, asking, asking)},
 		{name: "such a step with its own budget", spec: &volleyv1.JobSpec{Proxy: proxy, Budget: budget}, flow: flowOf(nil, asking, asking), want: true},
 		{name: "the only step", spec: &volleyv1.JobSpec{Proxy: proxy}, flow: flowOf(budget, asking), want: true},
 	} {
@@ -110,7 +113,7 @@ func TestAwaitsFirstRequest(t *testing.T) {
 			s := applyAndReread(t, New(), &journalv1.Entry{Op: &journalv1.Entry_LimitPut{LimitPut: set}}, nil, "")
 			j := &Job{Spec: tt.spec, jobProgress: &jobProgress{}, jobLinks: &jobLinks{}}
 			if tt.flow != nil {
-				s.jobs.byID[1] = &Job{ID: 1, Spec: tt.flow}
+				s.jobs.byID[1] = &Job{ID: 1, Spec: tt.flow, jobProgress: &jobProgress{}, jobLinks: &jobLinks{}}
 				j.Spec.StepOf = &volleyv1.StepOf{Job: 1}
 			}
 			if tt.seen != "" {
@@ -118,6 +121,15 @@ func TestAwaitsFirstRequest(t *testing.T) {
 			}
 			if got := AwaitsFirstRequest(s, j); got != tt.want {
 				t.Errorf("got %t", got)
+			}
+			if got := UnusedSharedLimit(s, j); got != tt.wantShared {
+				t.Errorf("the unused shared limit is %q", got)
+			}
+			if tt.wantShared != "" {
+				s.Job(1).bill = &journalv1.SnapshotBill{Limits: []*volleyv1.LimitBill{{Limit: "llm", Bill: &volleyv1.Bill{}}}}
+				if got := UnusedSharedLimit(s, j); got != "" {
+					t.Errorf("%q is unused after another step has asked", got)
+				}
 			}
 		})
 	}

@@ -126,8 +126,16 @@ func (r *Registry) SetJobWarning(job uint64, f *volleyv1.Finding) {
 func (r *Registry) WarningsOf(st *state.State, j *state.Job) (list []*volleyv1.TaskWarning) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if f := r.jobWarnings[j.ID]; f != nil {
-		list = append(list, &volleyv1.TaskWarning{Job: j.ID, Text: finding.Sentence(f), Finding: f})
+	addJobWarning := func(job uint64) {
+		if f := r.jobWarnings[job]; f != nil && len(list) < maxWarnings {
+			list = append(list, &volleyv1.TaskWarning{Job: job, Text: finding.Sentence(f), Finding: f})
+		}
+	}
+	addJobWarning(j.ID)
+	if len(r.jobWarnings) > 0 && j.IsFlow() {
+		for _, step := range j.FlowRun().GetSteps() {
+			addJobWarning(step.GetJob())
+		}
 	}
 	if len(r.warnings) == 0 {
 		return list

@@ -40,6 +40,17 @@ func WarnOfBypass(isMap bool) *volleyv1.Finding {
 	return finding.BudgetBypassed.New("", units+" succeed while no request passes the budget, so any that they send escape it")
 }
 
+// WarnOfStepWithoutRequests replaces WarnOfBypass for a step that shares its `proxy` with all others.
+func WarnOfStepWithoutRequests(step, limit string) *volleyv1.Finding {
+	text := "step " + step + " makes progress while no request has passed the limit " + limit + ", so any that it sends escape the budget"
+	return finding.ProxyUnused.NewWithRemedy(step, text, "check the hosts in `proxy`, and move it into the steps that call the API")
+}
+
+// WarnOfEstimates replaces a finding.UsageEstimated while its job runs, and its count grows.
+func WarnOfEstimates(limit string) *volleyv1.Finding {
+	return finding.UsageEstimated.New(limit, "answers under the limit "+limit+" report no usage, so the bill and any budget count an estimate that may be far too low")
+}
+
 // AlarmStopReason is the status reason of a job whose rules make a finding an error.
 func AlarmStopReason(f *volleyv1.Finding) string {
 	return why.StoppedAtAlarm + finding.DescribeError(f)
