@@ -291,7 +291,11 @@ func (f *Follower) showTaskWarnings(ctx context.Context, job *volleyv1.Job) {
 func (f *Follower) showAlarms(ctx context.Context, job *volleyv1.Job) {
 	for _, w := range job.GetWarnings() {
 		key := w.GetKind() + " " + w.GetSubject()
-		isNews := bill.IsAlarm(w) && !finding.IsError(w) && !slices.Contains(f.shownAlarms, key)
+		isUrgent := bill.IsAlarm(w) && !finding.IsError(w)
+		if finding.UsageEstimated.Is(w) { // it stops no job, and a budget does not hold
+			w, isUrgent = bill.WarnOfEstimates(w.GetSubject()), true
+		}
+		isNews := isUrgent && !slices.Contains(f.shownAlarms, key)
 		if isNews && !client.Terminal(job.GetState()) {
 			f.shownAlarms = append(f.shownAlarms, key)
 			f.showWarnings(ctx, job, w)

@@ -404,6 +404,24 @@ func TestAlarmWaitsForOpenParts(t *testing.T) {
 	}
 }
 
+func TestEstimatedUsageIsShownWhileTheJobRuns(t *testing.T) {
+	t.Parallel()
+	var shown []*volleyv1.Finding
+	f := Follower{Client: serve(t, &fake{spec: &volleyv1.JobSpec{}})}
+	f.TakeWarnings = func(list []*volleyv1.Finding) []*volleyv1.Finding {
+		shown = append(shown, list...)
+		return nil
+	}
+	job := step(running, 1, 0)
+	for _, text := range []string{"1 answer", "2 answers"} {
+		job.Warnings = []*volleyv1.Finding{finding.UsageEstimated.New("llm", text), finding.RequestGaveUp.New("llm", text)}
+		f.showAlarms(t.Context(), job)
+	}
+	if len(shown) != 1 || !finding.UsageEstimated.Is(shown[0]) {
+		t.Errorf("shown: %v", shown)
+	}
+}
+
 func TestWarningsOfARunningJobAreShownOnce(t *testing.T) {
 	t.Parallel()
 	job := step(running, 1, 0)
