@@ -22,6 +22,7 @@ assert sys.is_customized and "ssl" not in sys.modules_at_start and not any(".pro
 import aiohttp, urllib3
 
 plain, secure, other = sys.argv[1:]
+proxy = urllib3.util.parse_url(os.environ["https_proxy"])
 
 async def fetch(url, session=None, **options):
     async with aiohttp.ClientSession(**session or {}) as client:
@@ -33,6 +34,10 @@ async def main():
     await fetch(plain + "/limited/aiohttp")
     await fetch("/limited/base", {"base_url": secure})
     await fetch(secure + "/limited/own-roots", ssl=ssl.create_default_context(cafile="server.pem"))
+    netrc = os.environ.pop("NETRC")  # trust_env would send its password
+    await fetch(secure + "/limited/trust-env", {"trust_env": True}, ssl=ssl.create_default_context(cafile="server.pem"))
+    os.environ["NETRC"] = netrc
+    await fetch(secure + "/limited/named-proxy", proxy=str(proxy), ssl=ssl.create_default_context(cafile="server.pem"))
     await fetch(other + "/redirect/" + plain + "/limited/redirected")
     await fetch(plain + "/free/own-proxy", proxy=other)
     await fetch(other + "/free/other-host")
@@ -40,6 +45,9 @@ async def main():
 asyncio.run(main())
 for url, options in (plain, {}), (secure, {}), (secure, {"ca_certs": "server.pem"}):
     assert urllib3.PoolManager(**options).request("GET", url + "/limited/urllib3").status == 200
+login = urllib3.make_headers(proxy_basic_auth=proxy.auth)
+for options in {"ca_certs": "server.pem"}, {"ssl_context": ssl.create_default_context(cafile="server.pem")}:
+    assert urllib3.ProxyManager(str(proxy), proxy_headers=login, **options).request("GET", secure + "/limited/named-proxy").status == 200
 assert urllib3.ProxyManager(other).request("GET", plain + "/free/own-proxy").status == 200
 os.environ["no_proxy"] = "127.0.0.1"
 asyncio.run(fetch(plain + "/free/no-proxy"))
@@ -101,7 +109,7 @@ def test_script_is_limited_and_keeps_its_own_settings(servers):
     Path("job.yaml").write_text(json.dumps(job | {"proxy": dict.fromkeys(urls[:2], "api")}))
     for _ in range(2):  # the second run reuses the result
         subprocess.run([find_program(), "run", "job.yaml"], check=True, env={**os.environ, "PYTHONPATH": ""})
-        assert count_billed_requests() == sum("/limited/" in path for path in log) == 11
+        assert count_billed_requests() == sum("/limited/" in path for path in log) == 17
 
 
 def test_function_is_limited(servers):

@@ -34,6 +34,11 @@ def find_proxy(host: str, port: int) -> str:
     return proxy if {"*", host, address} & set(os.environ.get("VOLLEY_PROXY_HOSTS", "").split()) else ""
 
 
+def is_own_proxy(host: str, port: int) -> bool:
+    """Return whether a proxy that the client has chosen is that of the worker."""
+    return os.environ.get("VOLLEY_LIMIT_PROXY", "").endswith(f"@{host}:{port}")
+
+
 def format_login(proxy: str) -> str:
     """Return the value of Proxy-Authorization."""
     import base64
@@ -87,6 +92,16 @@ def trust_authority(context: "SSLContext") -> None:
         context.trusts_volley = True  # type: ignore[attr-defined]
 
 
+def add_authority(connection: "Any") -> None:
+    """Do what trust_authority does for a connection of urllib3, which may have no context yet."""
+    roots = [getattr(connection, name, None) for name in ("ca_certs", "ca_cert_dir", "ca_cert_data")]
+    if getattr(connection, "ssl_context", None):
+        trust_authority(connection.ssl_context)
+    elif any(roots) and not isinstance(roots[-1], bytes) and not getattr(connection, "trusts_volley", False):
+        connection.ca_cert_data = (roots[-1] or "") + "\n" + read_authority()
+        connection.trusts_volley = True
+
+
 def redirect_aiohttp(module: "Any") -> None:
     """The connector sees each request of a redirect, after the session has chosen its own proxy."""
     import functools
@@ -99,6 +114,7 @@ def redirect_aiohttp(module: "Any") -> None:
 
     @functools.wraps(connect)
     def connect_through_proxy(self: "Any", req: "Any", *args: "Any", **options: "Any") -> "Any":
+        names_own_proxy = req.proxy and is_own_proxy(req.proxy.raw_host, req.proxy.port)
         has_own_way = req.proxy or type(self)._wrap_create_connection is not tcp._wrap_create_connection  # as with SOCKS
         proxy = "" if has_own_way else find_proxy(req.url.raw_host, req.url.port)
         if proxy and not (req.is_ssl() and is_private(self, req)):
@@ -107,6 +123,8 @@ def redirect_aiohttp(module: "Any") -> None:
                 trust_authority(self._get_ssl_context(req))
             else:  # some versions leave it out on a connection that they use again
                 req.headers["Proxy-Authorization"] = format_login(proxy)
+        elif names_own_proxy and req.is_ssl() and not is_private(self, req):
+            trust_authority(self._get_ssl_context(req))
         return connect(self, req, *args, **options)
 
     tcp.connect = connect_through_proxy
@@ -114,7 +132,9 @@ def redirect_aiohttp(module: "Any") -> None:
 
 def request_tunnel(connection: "socket", proxy: str, host: str, port: int) -> None:
     address = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
-    connection.sendall(f"CONNECT {address} HTTP/1.1\r\nHost: {address}\r\nProxy-Authorization: {format_login(proxy)}\r\n\r\n".encode("ascii"))
+    connection.sendall(
+        f"CONNECT {address} HTTP/1.1\r\nHost: {address}\r\nProxy-Authorization: {format_login(proxy)}\r\n\r\n".encode("ascii")
+    )
     reply = b""
     while b"\r\n\r\n" not in reply:  # nothing follows until the client has spoken
         more = connection.recv(1024)
@@ -135,6 +155,8 @@ def redirect_urllib3(module: "Any") -> None:
     @functools.wraps(open_directly)
     def open_tunnel(self: "Any") -> "socket":
         host = self.host.strip("[]")
+        if self._tunnel_host and is_own_proxy(host, self.port) and not has_private_tls(self):
+            add_authority(self)
         has_own_way = getattr(self, "proxy", None) or self._tunnel_host
         proxy = "" if has_own_way else find_proxy(host, self.port)
         if not proxy or has_private_tls(self):
@@ -146,11 +168,7 @@ def redirect_urllib3(module: "Any") -> None:
         except OSError as error:
             connection.close()
             raise module.NewConnectionError(self, str(error)) from error
-        roots = [getattr(self, name, None) for name in ("ca_certs", "ca_cert_dir", "ca_cert_data")]
-        if getattr(self, "ssl_context", None):
-            trust_authority(self.ssl_context)
-        elif any(roots) and not isinstance(roots[-1], bytes):
-            self.ca_cert_data = (roots[-1] or "") + "\n" + read_authority()
+        add_authority(self)
         return connection
 
     module.HTTPConnection._new_conn = open_tunnel
