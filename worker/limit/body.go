@@ -73,10 +73,32 @@ func closeBodyAfter(body io.Closer, wait time.Duration) *time.Timer {
 	return time.AfterFunc(wait, func() { _ = body.Close() })
 }
 
+// maxRetriedBytes is how much is read of a response that is followed by another try.
+const maxRetriedBytes = 64 << 10
+
+// detachResponse moves the body of a response into memory, which frees its connection and its permit. A body that is
+// long, slow or broken is left out. resp may be nil.
+func detachResponse(resp *http.Response) *http.Response {
+	if resp == nil {
+		return nil
+	}
+	defer closeBodyAfter(resp.Body, refusalReadTimeout).Stop()
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxRetriedBytes))
+	_ = resp.Body.Close()
+	if err != nil || len(text) == maxRetriedBytes {
+		text = nil
+		resp.ContentLength = 0
+		resp.Header.Del("Content-Length")
+		resp.Header.Del("Content-Encoding")
+	}
+	resp.Body = io.NopCloser(bytes.NewReader(text))
+	return resp
+}
+
 // discardBody closes the body of a response. It reads one that ends soon, so that the connection can be used again.
 func discardBody(body io.ReadCloser) {
 	defer closeBodyAfter(body, refusalReadTimeout).Stop()
-	_, _ = io.CopyN(io.Discard, body, 64<<10)
+	_, _ = io.CopyN(io.Discard, body, maxRetriedBytes)
 	_ = body.Close()
 }
 

@@ -151,7 +151,8 @@ func (r *route) RoundTrip(req *http.Request) (*http.Response, error) {
 }
 
 // sendWithRetries sends a request, with a new permit for each try, until it is served or runs out of tries; then the
-// task gets the last response.
+// task gets the last response. If a signature does not hold for a further try, the task gets the outcome of the first,
+// upon which its client signs anew.
 func (r *route) sendWithRetries(req *http.Request, b *requestBody, call *answers.Call) (*http.Response, error) {
 	cost, err := r.costOf(req, b)
 	if err != nil {
@@ -161,6 +162,7 @@ func (r *route) sendWithRetries(req *http.Request, b *requestBody, call *answers
 	if cost.expectsUsage() {
 		req.Header.Set("Accept-Encoding", "identity") // the actual cost is read from the response
 	}
+	var first *signedTry
 	for try := 1; ; try++ {
 		resp, err := r.sendOnce(req, b, cost, call)
 		lacksCredit := r.billLackOfCredit(resp, cost)
@@ -172,10 +174,16 @@ func (r *route) sendWithRetries(req *http.Request, b *requestBody, call *answers
 			continue
 		}
 		again, pause := r.reportResponse(req, resp, err)
+		if !again && first != nil && rejectsSignature(resp) {
+			discardBody(resp.Body)
+			return first.resp, first.err
+		}
 		if !again || !b.canResend() || try == cmp.Or(r.tries, maxTries) || req.Context().Err() != nil {
 			return resp, err
 		}
-		if resp != nil {
+		if first == nil && signatureOf(req) != nil {
+			first = &signedTry{resp: detachResponse(resp), err: err}
+		} else if resp != nil {
 			discardBody(resp.Body)
 		}
 		call.EndTry()

@@ -110,6 +110,17 @@ func (s *signature) limitCredentials(cookies []string) {
 	}
 }
 
+// signedTry is the outcome of the first try of a signed request.
+type signedTry struct {
+	resp *http.Response
+	err  error
+}
+
+// rejectsSignature reports whether a response, which may be nil, can mean an expired signature or a used nonce.
+func rejectsSignature(resp *http.Response) bool {
+	return resp != nil && (resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden)
+}
+
 // signedTransport sends requests with their signed parts.
 type signedTransport struct{ *http.Transport }
 

@@ -13,6 +13,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -182,5 +183,43 @@ func TestCompressedStreamOfASignedCallGoesOnAndIsMetered(t *testing.T) {
 	_, _ = io.Copy(io.Discard, events)
 	if bill := <-taker.bills; bill.GetInputTokens() != 7 || bill.GetOutputTokens() != 3 {
 		t.Errorf("bill: %v", bill)
+	}
+}
+
+func TestClientGetsTheFirstOutcomeIfItsSignatureIsSpent(t *testing.T) {
+	t.Parallel()
+	const signed = "AWS4 SignedHeaders=host"
+	const cut = 0
+	for _, tc := range []struct {
+		name, authorization string
+		statuses            []int
+		padding             int
+		want                string
+	}{
+		{"a refusal", signed, []int{429, 401}, 0, "429 try 1"},
+		{"two failures", signed, []int{503, 502, 403}, 0, "503 try 1"},
+		{"a cut connection", signed, []int{cut, 401}, 0, "502"},
+		{"a long refusal", signed, []int{429, 401}, maxRetriedBytes, "429"},
+		{"a signature that holds", signed, []int{429, 200}, 0, "200 try 2"},
+		{"another error", signed, []int{429, 404}, 0, "404 try 2"},
+		{"a wrong signature", signed, []int{401}, 0, "401 try 1"},
+		{"no signature", "Bearer 1", []int{429, 401}, 0, "401 try 2"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
+			var tries atomic.Int32
+			base, _ := newProxy(t, &fakeTaker{}, serve(t, false, func(w http.ResponseWriter, _ *http.Request) {
+				try := tries.Add(1)
+				if tc.statuses[try-1] == cut {
+					panic(http.ErrAbortHandler)
+				}
+				w.WriteHeader(tc.statuses[try-1])
+				fmt.Fprintf(w, "try %d%s", try, strings.Repeat(" ", tc.padding))
+			}), "")
+			resp, text := fetch(t, client(t), http.MethodGet, base+"/a", "", "Authorization", tc.authorization)
+			if got := fmt.Sprint(resp.StatusCode, " ", text); !strings.HasPrefix(got, tc.want) || int(tries.Load()) != len(tc.statuses) {
+				t.Errorf("got %q after %d tries, want %q", got, tries.Load(), tc.want)
+			}
+		})
 	}
 }
