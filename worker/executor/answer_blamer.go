@@ -79,7 +79,7 @@ func (b *answerBlamer) blame(t *Task, failed []*volleyv1.Handout, readRecord fun
 	if t.IsStopped() {
 		return nil
 	}
-	found := describeBlame(b.slot.answers.Blame(failed, readRecord))
+	found := describeBlame(b.slot.answers.Blame(failed, readRecord), t.Spec.GetRenewsAnswers())
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if found != nil && b.first[t] == nil {
@@ -88,8 +88,8 @@ func (b *answerBlamer) blame(t *Task, failed []*volleyv1.Handout, readRecord fun
 	return found
 }
 
-// describeBlame names the last answers, as far as they are of one limit.
-func describeBlame(answers []*volleyv1.BlamedAnswer) *volleyv1.Finding {
+// describeBlame names the last answers, as far as they are of one limit. renews is JobSpec.renews_answers.
+func describeBlame(answers []*volleyv1.BlamedAnswer, renews bool) *volleyv1.Finding {
 	if len(answers) == 0 {
 		return nil
 	}
@@ -101,7 +101,12 @@ func describeBlame(answers []*volleyv1.BlamedAnswer) *volleyv1.Finding {
 		}
 	}
 	list := strings.Join(names[max(0, len(names)-maxNamedAnswers):], " ")
-	return finding.FailedOnKeptAnswer.New(limit, "the failure follows a kept answer of limit "+limit, "answers", list)
+	message := "the failure follows a kept answer of limit " + limit
+	if renews {
+		const remedy = "if that answer is at fault, run again or allow retries: that buys a new one, unless all other records or tasks fail too"
+		return finding.FailedOnKeptAnswer.NewWithRemedy(limit, message, remedy, "answers", list)
+	}
+	return finding.FailedOnKeptAnswer.New(limit, message, "answers", list)
 }
 
 // readRecord returns nil after an error.
