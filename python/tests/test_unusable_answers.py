@@ -26,8 +26,9 @@ def ask(prompt):
         return json.load(response)["choices"][0]["message"]["content"]
 
 def label(item):
-    for question in QUESTIONS:
-        answer = json.loads(ask(question + item))
+    replies = (ask(question + item) for question in QUESTIONS)
+    for reply in list(replies) if PARSES_LATE else replies:
+        answer = json.loads(reply)
     if item == KILLS and not os.path.exists(MARK):
         open(MARK, "w").close()
         os.kill(os.getpid(), signal.SIGKILL)
@@ -111,7 +112,7 @@ def run_project(api, style, retries, **constants):
     """Return how many labels a run gets, and all that it prints."""
     url = f"http://127.0.0.1:{api.server_port}"
     defaults = {"STYLE": style, "URL": url, "ITEMS": ITEMS, "HAS_EDITION": True, "QUESTIONS": [""], "KEY": "label", "KILLS": None}
-    constants = defaults | {"MARK": str(Path("../killed").resolve())} | constants
+    constants = defaults | {"PARSES_LATE": False, "MARK": str(Path("../killed").resolve())} | constants
     Path("main.py").write_text("".join(f"{name} = {value!r}\n" for name, value in constants.items()) + PROGRAM)
     Path("items.txt").write_text("\n".join(constants["ITEMS"]))
     python = [sys.executable, "main.py"]
@@ -142,6 +143,14 @@ def test_retry_buys_only_the_last_answer_anew(api, style):
         assert "limit forget" not in printed
 
 
+@pytest.mark.parametrize("style", ["function", "command", "array"])
+def test_second_retry_buys_the_earlier_answers_anew_too(api, style):
+    api.broken = "label text 3"
+    labels, printed = run_project(api, style, retries=2, QUESTIONS=["label ", "check "], PARSES_LATE=True)
+    assert (labels, api.bill["label text 3"]) == (5, 2), printed
+    assert set(api.list_paid_twice()) == {"label text 3", "check text 3"}
+
+
 @pytest.mark.parametrize("style", STYLES)
 def test_parser_that_fails_on_every_record_pays_once(api, style):
     api.broken = None
@@ -160,7 +169,10 @@ def test_retry_after_a_kill_buys_nothing(api, style):
 
 @pytest.mark.parametrize("style", ["async", "command", "array"])
 def test_next_run_is_a_retry(api, style):
-    assert run_project(api, style, retries=0)[0] == 4
+    labels, printed = run_project(api, style, retries=0)
+    assert labels == 4
+    assert "run again or allow retries" in printed
+    assert "limit forget" not in printed
     labels, printed = run_project(api, style, retries=0)
     assert (labels, api.list_paid_twice()) == (5, ["text 3"]), printed
 

@@ -125,7 +125,7 @@ func (c *Call) roundTrip(req *http.Request, send Sender) (*http.Response, error)
 	}
 	c.request.AddToBill(&volleyv1.Bill{Replayed: 1})
 	c.noteAnswer(replayed)
-	c.noteKeptAnswer()
+	c.noteKeptAnswer(replayed)
 	return toResponse(answer, req), nil
 }
 
@@ -153,14 +153,14 @@ func (c *Call) getPage(req *http.Request, send Sender) (_ *http.Response, err er
 	}
 	c.process.gets.noteContent(c.noted, c.kept.answer.GetHeader(), c.plainBodyOf(c.kept.answer))
 	c.request.AddToBill(&volleyv1.Bill{Replayed: 1})
-	c.noteKeptAnswer()
+	c.noteKeptAnswer(replayed)
 	return page, nil
 }
 
 // noteKeptAnswer notes that the client gets an answer that a retry would get too.
-func (c *Call) noteKeptAnswer() {
+func (c *Call) noteKeptAnswer(from origin) {
 	if c.keptAs != "" && c.client.Err() == nil {
-		c.keeper.exchanges.noteKeptAnswer(c.exchange, keyOf(c), c.keptAs)
+		c.keeper.exchanges.noteKeptAnswer(c.exchange, keyOf(c), c.keptAs, from == replayed)
 	}
 }
 
@@ -368,7 +368,7 @@ func (c *Call) keepAnswer(answer *volleyv1.Answer) {
 		return
 	}
 	if !c.isKeptGet() || c.wouldReplay(answer) {
-		c.noteKeptAnswer()
+		c.noteKeptAnswer(boughtReplayable)
 	}
 	if c.kept.wantsNewLook && c.process.MayRepeat {
 		c.keeper.looks.rememberAnswer(&remembered{request: c.digest, handouts: slices.Clone(c.caller.GetHandouts())})

@@ -19,6 +19,10 @@
 // has been of use. None is if the last request got an error or no answer, or if the process was killed. The failure names
 // the answer, and the coordinator learns of it before the task's result, see package answerstore.
 //
+// A program may parse its answers only after the last. So if a record fails on a renewed answer, all its answers are
+// blamed. A last answer counts as renewed if it was bought and all before it were replayed, which also holds after an edit
+// of the last prompt.
+//
 // A request does not say for which of the held records it is. It is taken for that of the record whose values it quotes
 // (request_text.go), unless more requests quote them than a record makes. Where this leaves doubt, all answers that
 // came while the record was held are blamed, and none is named. That costs little, since only the failed record asks

@@ -30,6 +30,7 @@ type exchange struct {
 	begun, ended uint64
 	hasFailed    bool // it has got an error, or its process was killed
 	isCall       bool // of a model, or to a named path
+	wasReplayed  bool // its answer was not bought for it
 	// answer is nil unless the program has got one that it would get again. Its `failed` is empty until it is blamed.
 	answer *volleyv1.BlamedAnswer
 }
@@ -108,7 +109,7 @@ func (x *exchanges) endExchange(e *exchange, hasFailed bool) {
 }
 
 // noteKeptAnswer notes that the program gets the end of an answer that is in the store. e may be nil.
-func (x *exchanges) noteKeptAnswer(e *exchange, key *volleyv1.AnswerKey, name string) {
+func (x *exchanges) noteKeptAnswer(e *exchange, key *volleyv1.AnswerKey, name string, wasReplayed bool) {
 	if e == nil {
 		return
 	}
@@ -116,6 +117,7 @@ func (x *exchanges) noteKeptAnswer(e *exchange, key *volleyv1.AnswerKey, name st
 	defer x.mu.Unlock()
 	x.clock++
 	e.ended = x.clock
+	e.wasReplayed = wasReplayed
 	e.answer = &volleyv1.BlamedAnswer{Key: key, Name: name}
 }
 
@@ -148,8 +150,10 @@ func (x *exchanges) blameAnswers(failed []*volleyv1.Handout, readRecord func() [
 	if slices.ContainsFunc(own, func(e *exchange) bool { return e.explainsFailure() && !isFollowed(e) }) {
 		return nil
 	}
+	blamesAll := endsInRenewal(own, isFollowed)
 	for _, e := range suspects {
-		if e.answer == nil || e.hasFailed || isFollowed(e) {
+		wasOfUse := isFollowed(e) && !blamesAll
+		if e.answer == nil || e.hasFailed || wasOfUse {
 			continue
 		}
 		if len(e.answer.GetFailed()) == 0 {
@@ -161,6 +165,13 @@ func (x *exchanges) blameAnswers(failed []*volleyv1.Handout, readRecord func() [
 		}
 	}
 	return named
+}
+
+// endsInRenewal reports whether a record has bought a last answer, and got all that led to it from the store. So it is
+// when that answer has replaced a blamed or a forgotten one, on whichever worker and in whichever run.
+func endsInRenewal(own []*exchange, isFollowed func(*exchange) bool) bool {
+	bought := slices.DeleteFunc(slices.Clone(own), func(e *exchange) bool { return e.answer == nil || e.wasReplayed })
+	return len(bought) > 0 && !slices.ContainsFunc(bought, isFollowed)
 }
 
 // listOwn returns those exchanges of a try that are known to be of the failed records, and about what share of theirs

@@ -14,7 +14,7 @@ import (
 
 // playExchanges reads events such as "a< a>": the request a begins, and gets a kept answer. "a!" gets an error, and "a."
 // is a write that succeeds. The process holds the records from 0 on, and the request a3 quotes record 3. "+" adds a
-// record, "|" begins another try, and "#" kills the process.
+// record, "|" begins another try, and "#" kills the process. "a=" gets a replayed answer.
 func playExchanges(x *exchanges, held uint64, script string) {
 	begun := map[string]*exchange{}
 	try := uint64(1)
@@ -25,7 +25,9 @@ func playExchanges(x *exchanges, held uint64, script string) {
 			request := Request{Job: 1, Kind: ModelCall, Keeping: &volleyv1.AnswerKeeping{}, Body: fmt.Appendf(nil, `{"prompt": "Label:\n\u00e4 %s"}`, name[1:])}
 			begun[name] = x.beginExchange(&Call{request: request, caller: &volleyv1.Caller{Handouts: []*volleyv1.Handout{{Count: held, Id: try}}}}, "/")
 		case '>':
-			x.noteKeptAnswer(begun[name], nil, name)
+			x.noteKeptAnswer(begun[name], nil, name, false)
+		case '=':
+			x.noteKeptAnswer(begun[name], nil, name, true)
 		case '!':
 			x.endExchange(begun[name], true)
 		case '.':
@@ -59,6 +61,10 @@ func TestWhichAnswersAreBlamed(t *testing.T) {
 	}{
 		{"the only one", 1, "a< a>", "a", "a"},
 		{"the last of several", 1, "a< a> b< b>", "b", "b"},
+		{"all after a renewed one", 1, "a< a= b< b= c< c>", "a b c", "a b c"},
+		{"the last if all were replayed", 1, "a< a= b< b=", "b", "b"},
+		{"the last if a renewed one was of use", 1, "a< a= b< b> c< c>", "c", "c"},
+		{"all its own after a renewed one", 2, "a0< a1< a0= b0< b0> a1> b1< b1>", "a0 b0", "a0 b0"},
 		{"all that came together", 1, "a< a> b< c< b> c>", "b c", "b c"},
 		{"none before an error", 1, "a< a> b< b!", "", ""},
 		{"none beside an error", 1, "a< b< b! a>", "", ""},
