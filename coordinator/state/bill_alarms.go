@@ -106,7 +106,7 @@ func AwaitsFirstRequest(st *State, j *Job) bool {
 // UnusedSharedLimit is for a live step that shares its `proxy` with all steps, and so may rightly send nothing. It returns
 // a limit under a budget that no step of the flow has asked yet, or "".
 func UnusedSharedLimit(st *State, j *Job) (limit string) {
-	if len(j.Spec.GetProxy()) == 0 || j.Spec.GetStepOf() == nil || !isJudgedWhileRunning(j) || j.cancel {
+	if j.Spec.GetStepOf() == nil || !isJudgedWhileRunning(j) || j.cancel {
 		return ""
 	}
 	flow := st.Job(j.Spec.GetStepOf().GetJob())

@@ -48,7 +48,8 @@ func (c *upstreamCall) awaitTurn() (Permit, error) {
 
 func (c *upstreamCall) isUnderPricesOrBudget(p Permit) bool {
 	held, ok := p.(*Reservation)
-	return (ok && held.block.isBudgeted) || (c.cost != nil && c.cost.hasPrices())
+	isBudgeted := ok && held.block.isBudgeted
+	return isBudgeted || (c.cost != nil && c.cost.hasPrices())
 }
 
 // takePermit waits for a permit. A request under no limit gets noPermit.

@@ -293,7 +293,8 @@ func (f *Follower) showAlarms(ctx context.Context, job *volleyv1.Job) {
 		key := w.GetKind() + " " + w.GetSubject()
 		isUrgent := bill.IsAlarm(w) && !finding.IsError(w)
 		if finding.UsageEstimated.Is(w) { // it stops no job, and a budget does not hold
-			w, isUrgent = bill.WarnOfEstimates(w.GetSubject()), true
+			w = bill.WarnOfEstimates(w.GetSubject())
+			isUrgent = true
 		}
 		isNews := isUrgent && !slices.Contains(f.shownAlarms, key)
 		if isNews && !client.Terminal(job.GetState()) {

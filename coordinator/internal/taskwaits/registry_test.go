@@ -46,6 +46,27 @@ func TestWarningsOfAJob(t *testing.T) {
 	}
 }
 
+func TestFlowHasTheWarningsOfItsSteps(t *testing.T) {
+	t.Parallel()
+	st := state.New()
+	flow := &volleyv1.JobSpec{Name: "f", Flow: &volleyv1.Flow{Steps: []*volleyv1.FlowStep{{Name: "ask"}}}}
+	run := &journalv1.FlowRun{Steps: []*journalv1.StepRun{{State: volleyv1.StepState_STEP_STATE_WAITING}}}
+	for _, submit := range []*journalv1.Submit{
+		{Spec: flow, Size: 1, Array: true, FlowRun: run},
+		{Spec: &volleyv1.JobSpec{Name: "f.ask", StepOf: &volleyv1.StepOf{Job: 1}}, Size: 1},
+	} {
+		if _, _, err := st.Apply(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: submit}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r := New()
+	r.SetJobWarning(2, &volleyv1.Finding{Text: "of the step"})
+	r.SetJobWarning(3, &volleyv1.Finding{Text: "of another job"})
+	if got := r.WarningsOf(st, st.Job(1)); len(got) != 1 || got[0].GetJob() != 2 {
+		t.Errorf("got %v", got)
+	}
+}
+
 func TestWaitsOfAJob(t *testing.T) {
 	t.Parallel()
 	st := newStateWithLease(t)
