@@ -4583,8 +4583,8 @@ type DataSet struct {
 	// Rows that earlier jobs reported for these records, the oldest first. Set by
 	// the coordinator.
 	EarlierRows []*EarlierRows `protobuf:"bytes,10,rep,name=earlier_rows,json=earlierRows,proto3" json:"earlier_rows,omitempty"`
-	// With Grow.incremental: the records that get no page which an earlier job has
-	// kept, as a Bloom filter. Set by the coordinator, and read only there.
+	// With Grow.incremental: the lists that are fetched again, as a varint of how many
+	// are expected and a Bloom filter. Set by the coordinator, and read only there.
 	Refetched []byte `protobuf:"bytes,901,opt,name=refetched,proto3" json:"refetched,omitempty"`
 	// One file that workers have to read at the submitter's path, to check that
 	// they can. Empty: there is none.
