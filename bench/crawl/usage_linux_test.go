@@ -42,7 +42,7 @@ func measureCommand(b *testing.B, cmd *exec.Cmd) (u usage) {
 	exited := make(chan struct{})
 	go func() {
 		defer close(exited)
-		for unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil) == unix.EINTR { //nolint:errorlint // a bare errno
+		for unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil) == unix.EINTR {
 			continue
 		}
 	}()

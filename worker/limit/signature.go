@@ -178,7 +178,7 @@ func (s *signature) restoreHeaders(out *http.Request) {
 		out.TransferEncoding = []string{"chunked"}
 	}
 	if s.hasUnusualLength(out) {
-		out.Header["content-length"] = []string{"0"} //nolint:staticcheck // the transport drops the canonical name
+		out.Header["content-length"] = []string{"0"} // the transport drops the canonical name
 	}
 }
 
