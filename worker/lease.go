@@ -57,6 +57,7 @@ func (l *lease) setJob(j *job) {
 	l.need = j.taskNeed()
 	l.HasMetric = j.metric
 	l.MostlyWaits = j.IsCrawl()
+	l.StartsInGrantOrder = j.IsCrawl()
 	if j.Spec.GetCompanion() != nil {
 		l.need = resources{}
 	}

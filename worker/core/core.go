@@ -315,7 +315,7 @@ func (c *Core[T]) Grant(g *volleyv1.Grant) (*Lease[T], *sharding.Set, error) {
 		}
 	}
 	if !added.Empty() {
-		l.queueOf(g.GetAttempt()).Union(added)
+		l.queueOfGrant(g.GetAttempt()).Union(added)
 		c.setUnstarted(l, l.unstarted+added.Len())
 	}
 	return l, added, nil

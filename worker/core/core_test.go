@@ -14,6 +14,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/core"
 )
 
@@ -102,6 +103,24 @@ func TestStartOrder(t *testing.T) {
 	if w.Lease(2).HasFreeSlot() || !w.Lease(3).HasFreeSlot() {
 		t.Error("two tasks of a lease may run at once, no more and no fewer")
 	}
+}
+
+func TestStartInGrantOrder(t *testing.T) {
+	t.Parallel()
+	w := newWorker(t)
+	l := w.grant(1, 0, 90, 2)
+	l.StartsInGrantOrder = true
+	w.grant(1, 0, 50, 1, 70, 1)
+	w.grant(1, 0, 10, 1)
+	got := []uint64{w.start(l, 1).First}
+	w.Requeue(l, w.start(l, 1))
+	got = append(got, w.start(l, 1).First)
+	w.grant(1, 0, 5, 1)
+	w.HandBack(l, sharding.NewSet(sharding.Run{First: 70, Count: 1}))
+	for w.Unstarted() > 0 {
+		got = append(got, w.start(l, 1).First)
+	}
+	expect(t, "indexes", []uint64{90, 91, 50, 10, 5}, got)
 }
 
 func TestMalformedMessages(t *testing.T) {

@@ -35,7 +35,7 @@
 //     are acknowledged. The coordinator ignores duplicates.
 //  3. A Hello lists every index in one set only: unfinished, or finished with a report to follow.
 //  4. Leases are ready by priority, then by the smaller number; within a lease the smaller index
-//     starts first.
+//     starts first. With Lease.StartsInGrantOrder, that holds within each grant.
 //  5. No task starts when the coordinator may have given it to another worker: see startDeadline.
 //  6. The records of a map's task are reported before or with its end, and a Hello holds the task
 //     until they are acknowledged. For that it may be reported as preempted again: see holdForRecords.

@@ -17,6 +17,9 @@ type Lease[T any] struct {
 	HasMetric bool
 	// MostlyWaits is set by the driver if the tasks wait for servers, so that a slot can spare a report interval.
 	MostlyWaits bool
+	// StartsInGrantOrder is set by the driver if the coordinator grants each task for its turn, as in a crawl. A task with
+	// a high index would otherwise wait behind all later grants.
+	StartsInGrantOrder bool
 
 	id       uint64
 	priority int32
@@ -41,7 +44,7 @@ type Lease[T any] struct {
 }
 
 // attemptQueue is the unstarted indexes of a lease that have the same attempt number. A lease
-// nearly always has one.
+// nearly always has one, unless it starts in grant order: then each grant has its own.
 type attemptQueue struct {
 	attempt uint32
 	indexes sharding.Set
@@ -100,11 +103,14 @@ func (l *Lease[T]) Next() (index uint64, attempt uint32, ok bool) {
 	return index, q.attempt, true
 }
 
-// nextQueue returns the smallest unstarted index and its queue; nil: none waits.
+// nextQueue returns the index that starts next, and its queue; nil: none waits.
 func (l *Lease[T]) nextQueue() (next *attemptQueue, first uint64) {
 	for i := range l.queues {
 		if index, ok := l.queues[i].indexes.Min(); ok && (next == nil || index < first) {
 			next, first = &l.queues[i], index
+			if l.StartsInGrantOrder {
+				break
+			}
 		}
 	}
 	return next, first
@@ -118,6 +124,16 @@ func (l *Lease[T]) queueOf(attempt uint32) *sharding.Set {
 		l.queues = append(l.queues, attemptQueue{attempt: attempt})
 	}
 	return &l.queues[i].indexes
+}
+
+// queueOfGrant returns the queue that takes the indexes of a grant.
+func (l *Lease[T]) queueOfGrant(attempt uint32) *sharding.Set {
+	if !l.StartsInGrantOrder {
+		return l.queueOf(attempt)
+	}
+	l.queues = slices.DeleteFunc(l.queues, func(q attemptQueue) bool { return q.indexes.Empty() })
+	l.queues = append(l.queues, attemptQueue{attempt: attempt})
+	return &l.queues[len(l.queues)-1].indexes
 }
 
 func (l *Lease[T]) addTask(t *Task, first, count uint64, attempt uint32) {

@@ -15,7 +15,7 @@ const (
 	refreshEvery = 20 * time.Millisecond
 	// recheckAfter is how late it is noticed that a long wait has become shorter, as by `volley limit set`.
 	recheckAfter = time.Second
-	// backlogLead is Update's lead for a task that gets no slot yet. A worker starts its backlog by index.
+	// backlogLead is Update's lead for a task that gets no slot yet. A worker starts its backlog as soon as slots are free.
 	backlogLead = 200 * time.Millisecond
 	// slowAfter is how long a task may take, beyond its lead, before its site counts as slow.
 	slowAfter = 500 * time.Millisecond
