@@ -15,9 +15,10 @@
 // limit's rate and the latency call for. It falls when many wait, since their clients would time out.
 //
 // A server that is slower than its limit only queues further requests. So each growth is judged by the time that a call
-// then takes, and is taken back as far as it has not paid. The next try is smaller, and comes later each time. A limit
-// with keys is judged in this way alone: that some requests wait for their sites says nothing of the other sites. In a crawl it does,
-// since its sites take turns (hasEnoughForSites in rules.go).
+// then takes, and is taken back as far as it has not paid. The next try is smaller, and comes later each time.
+//
+// Under a limit with keys, requests that wait for one key say nothing of the others, so only that time counts. A crawl
+// is different, since its sites take turns: its tasks wait only if no site lacks a slot (hasEnoughForSites in rules.go).
 //
 // # Idle limits
 //

@@ -40,6 +40,15 @@ type round struct {
 	tasks, running float64
 }
 
+// callTimeMS is what a growth is judged by. The tasks of a crawl wait for permits because they start early, so more of
+// them wait longer however quick the servers are.
+func (r *round) callTimeMS() float64 {
+	if r.job.TakesTurns {
+		return r.latencyMS()
+	}
+	return r.roundTripMS()
+}
+
 // search is what a job's earlier rounds have shown.
 type search struct {
 	// trial is the growth that has not been judged yet; nil: none.
@@ -48,13 +57,13 @@ type search struct {
 	rest, lastRest int
 	// hasJustGrown: the new processes of this round all asked at once, so their waits say little.
 	hasJustGrown bool
-	// quickestMS is the shortest round trip before any growth, and lastLatencyMS the latency before the last; 0: none.
+	// quickestMS is the shortest callTimeMS before any growth, and lastLatencyMS the latency before the last; 0: none.
 	quickestMS, lastLatencyMS float64
 }
 
 // trial is the state of a job before it grew.
 type trial struct {
-	tasks, roundTripMS float64
+	tasks, callTimeMS float64
 	// isSuspect: calls took longer in the first round, as they also do while processes start.
 	isSuspect bool
 }
@@ -70,9 +79,9 @@ type paceRule struct {
 var paceRules = []paceRule{
 	{"no calls were made", func(_ *search, r *round) bool { return r.calls == 0 }, keepTasks},
 	{"the limit is full", func(_ *search, r *round) bool { return r.fillsLimit() && !r.job.Limits.HasKeys }, (*search).dropSurplus},
+	{"its sites have enough", hasEnoughForSites, (*search).endTrial},
 	{"the last growth did not pay", (*search).hasSlowedDown, (*search).takeGrowthBack},
 	{"work or room is lacking", lacksWorkOrRoom, keepTasks},
-	{"its sites have enough", hasEnoughForSites, keepTasks},
 	{"it rests", func(s *search, _ *round) bool { return s.rest > 0 }, (*search).goOnResting},
 	{"the limit has room", func(*search, *round) bool { return true }, (*search).growTasks},
 }
@@ -97,12 +106,19 @@ func lacksWorkOrRoom(_ *search, r *round) bool {
 }
 
 // hasEnoughForSites is true for a crawl whose tasks are early for their permits, which they are only if no site lacks a
-// slot. It is also true if many tasks are mostly not at a request, as when other programs take the CPUs.
+// slot. It is also true if most of many slots are not at a request. Then the CPUs are full, and each further process would
+// only take memory.
 func hasEnoughForSites(_ *search, r *round) bool {
 	areEarly := r.waitingMS >= r.callingMS/2
-	areElsewhere := r.tasks >= firstCalls*crawlGrowth && r.waitingMS+r.callingMS < r.processMS/2
+	areElsewhere := r.tasks >= firstCalls*crawlGrowth && r.meanCalling() < r.tasks/2
 	isJudged := r.job.TakesTurns && r.seesCalls() && r.tasks >= firstCalls
 	return isJudged && (areEarly || areElsewhere)
+}
+
+// endTrial keeps the tasks. A later round could not judge their growth, since other sites have their turns by then.
+func (s *search) endTrial(r *round) float64 {
+	s.trial = nil
+	return r.tasks
 }
 
 func (s *search) goOnResting(r *round) float64 {
@@ -130,7 +146,7 @@ func (s *search) hasSlowedDown(r *round) bool {
 		return false
 	}
 	growth := min(r.running, r.tasks) / s.trial.tasks
-	return growth > 1 && r.roundTripMS() > s.trial.roundTripMS*math.Sqrt(growth)
+	return growth > 1 && r.callTimeMS() > s.trial.callTimeMS*math.Sqrt(growth)
 }
 
 // takeGrowthBack keeps as many tasks as the throughput has gained.
@@ -143,8 +159,8 @@ func (s *search) takeGrowthBack(r *round) float64 {
 	s.trial = nil
 	s.lastRest = min(max(2*s.lastRest, firstRest), longestRest)
 	s.rest = s.lastRest
-	callsPerMS := min(r.running, r.tasks) / r.roundTripMS()
-	gainful := max(callsPerMS*t.roundTripMS, t.tasks)
+	callsPerMS := min(r.running, r.tasks) / r.callTimeMS()
+	gainful := max(callsPerMS*t.callTimeMS, t.tasks)
 	tolerated := max(callsPerMS*s.quickestMS*toleratedSlowdown, t.tasks*cutShare)
 	return max(math.Round(min(gainful, tolerated)), min(fewestTasks, t.tasks))
 }
@@ -164,8 +180,8 @@ func (s *search) growTasks(r *round) float64 {
 	if share := r.steadyShare(latencyMS); share > 0 {
 		tasks = min(tasks, r.tasks*spareCalls/share)
 	}
-	s.trial = &trial{tasks: r.tasks, roundTripMS: r.roundTripMS()}
-	s.quickestMS = min(cmp.Or(s.quickestMS, r.roundTripMS()), r.roundTripMS())
+	s.trial = &trial{tasks: r.tasks, callTimeMS: r.callTimeMS()}
+	s.quickestMS = min(cmp.Or(s.quickestMS, r.callTimeMS()), r.callTimeMS())
 	s.lastLatencyMS = r.latencyMS()
 	return math.Ceil(max(tasks, r.tasks*leastGrowth))
 }

@@ -22,7 +22,7 @@ func TestPaceRules(t *testing.T) {
 	busy := &Job{Waiting: 1000, Limits: Limits{SpacingMS: 20}}
 	crawl := &Job{Waiting: 1000, Limits: Limits{HasKeys: true}}
 	suspect := func() search {
-		return search{trial: &trial{tasks: 16, roundTripMS: 1000, isSuspect: true}, quickestMS: 1000}
+		return search{trial: &trial{tasks: 16, callTimeMS: 1000, isSuspect: true}, quickestMS: 1000}
 	}
 	for _, tt := range []struct {
 		rule   string
@@ -35,7 +35,7 @@ func TestPaceRules(t *testing.T) {
 		{"the limit is full", search{}, round{secondWith(100, 100, 50), busy, 200, 200}, 120},
 		{"the limit is full", search{}, round{secondWith(5, 95, 50), busy, 100, 100}, 50},
 		{"the limit is full", search{hasJustGrown: true}, round{secondWith(5, 95, 50), busy, 100, 100}, 100},
-		{"the last growth did not pay", search{trial: &trial{tasks: 16, roundTripMS: 1000}}, round{secondWith(64, 0, 24), busy, 64, 64}, 64},
+		{"the last growth did not pay", search{trial: &trial{tasks: 16, callTimeMS: 1000}}, round{secondWith(64, 0, 24), busy, 64, 64}, 64},
 		{"the last growth did not pay", suspect(), round{secondWith(64, 0, 24), busy, 64, 64}, 24},
 		{"the last growth did not pay", suspect(), round{secondWith(24, 40, 24), crawl, 64, 64}, 24},
 		{"work or room is lacking", search{}, round{secondWith(8, 0, 4), &Job{}, 8, 8}, 8},
@@ -151,6 +151,7 @@ func TestGrowthOfACrawl(t *testing.T) {
 		"they are early for permits":   {tasks: 32, calling: 18, waiting: 12, want: 32},
 		"others take the CPUs of many": {tasks: 32, calling: 8, waiting: 1, want: 32},
 		"and of few":                   {tasks: 16, calling: 4, waiting: 1, want: 32},
+		"the crawl fills the CPUs":     {tasks: 128, calling: 47, waiting: 20, want: 128},
 	} {
 		r := round{
 			load: load{elapsedMS: 1000, processMS: 1000 * tt.tasks, callingMS: 1000 * tt.calling, waitingMS: 1000 * tt.waiting, calls: 100},
@@ -158,6 +159,28 @@ func TestGrowthOfACrawl(t *testing.T) {
 		}
 		if got, rule := new(search).chooseTasks(&r); got != tt.want {
 			t.Errorf("%s: %v tasks since %s; want %v", name, got, rule, tt.want)
+		}
+	}
+}
+
+func TestCrawlIsJudgedByItsServers(t *testing.T) {
+	t.Parallel()
+	crawl := &Job{Waiting: 1000, TakesTurns: true, Limits: Limits{HasKeys: true}}
+	for name, tt := range map[string]struct {
+		load     load
+		want     float64
+		wantRule string
+	}{
+		"some tasks are early":          {secondWith(23, 9, 700), 64, "the limit has room"},
+		"many are, and others are slow": {secondWith(20, 12, 400), 32, "its sites have enough"},
+		"its server queues requests":    {secondWith(32, 0, 533), 16, "the last growth did not pay"},
+	} {
+		s := search{trial: &trial{tasks: 16, callTimeMS: 30, isSuspect: true}, quickestMS: 30}
+		if got, rule := s.chooseTasks(&round{tt.load, crawl, 32, 32}); got != tt.want || rule != tt.wantRule {
+			t.Errorf("%s: %v tasks since %s; want %v since %s", name, got, rule, tt.want, tt.wantRule)
+		}
+		if s.trial != nil && s.trial.tasks == 16 {
+			t.Errorf("%s: the growth from 16 tasks would be judged again", name)
 		}
 	}
 }
