@@ -102,3 +102,21 @@ for line in sys.stdin:
 		})
 	}
 }
+
+// TestWarmProgramWaitsForItsServer has an answer that takes longer than a program may be silent before it is suspected of
+// buffering its rows.
+func TestWarmProgramWaitsForItsServer(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(2300 * time.Millisecond) }))
+	t.Cleanup(server.Close)
+	f := newFolder(t)
+	if out, errs, code := f.volley("limit", "create", "api", "--rate", "10/1s"); code != 0 {
+		t.Fatalf("limit create: exit %d, %q, %q", code, out, errs)
+	}
+	f.write("items.txt", "one\n")
+	f.write("ask.yaml", fmt.Sprintf("map: {over: items.txt, serve: lines}\nproxy: {'%s': api}\nrun: while read -r record; do curl -fsS %s; echo '{}'; done\n",
+		strings.TrimPrefix(server.URL, "http://"), server.URL))
+	if out, errs, code := f.volley("run", "ask.yaml"); code != 0 || strings.Contains(out+errs, "rows-not-flushed") {
+		t.Errorf("exit %d\n%s%s", code, out, errs)
+	}
+}

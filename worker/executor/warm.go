@@ -28,7 +28,7 @@ const askTimeout = 10 * time.Minute
 
 // A program that buffers its output would never answer its first record on standard output. So its input is
 // closed after flushProbes[0]. If the row then comes within flushTime, and again in a second process after
-// flushProbes[1], it buffers. Otherwise it is only slow.
+// flushProbes[1], it buffers. Otherwise it is only slow. These times and skipProbe begin anew with each request to the proxy.
 var flushProbes = [...]time.Duration{2 * time.Second, 6 * time.Second}
 
 const flushTime = time.Second
@@ -79,7 +79,7 @@ const (
 type warmHistory struct {
 	hasWorked atomic.Bool  // one has done a record
 	flushes   atomic.Bool  // one has printed a row while its input was open, or is slow
-	lateRows  atomic.Int32 // how many flushProbes have found a row waiting
+	lateRows  atomic.Int32 // how many of flushProbes have found a row waiting, each in any number of processes
 	slowRow   atomic.Int64 // nanoseconds: the longest that a row has taken which came after a probe
 	shapes    warm.RowShapes
 }
@@ -95,6 +95,8 @@ type warmRun struct {
 	note func(text string)
 	// probedSince is when the program got the record that it held at the last probe.
 	probedSince time.Time
+	// lateRowsAtProbe is warmHistory.lateRows at the last probe.
+	lateRowsAtProbe int32
 	// stopReason is that of the first task that was stopped on the current process; nil: none was. stopNews gets a
 	// value for each.
 	stopReason atomic.Pointer[string]
@@ -517,6 +519,7 @@ func (x *warmRun) serveWithProcess(w *WarmProgram) *processEnd {
 			timer.Reset(min(max(left, clock.RecheckPause), cmp.Or(s.prep.timeout.Get(), askTimeout), nextTurn))
 		case probe:
 			probedAt, x.probedSince = w.session.Clock.Now(), st.Since
+			x.lateRowsAtProbe = x.history.lateRows.Load()
 			w.session.End()
 			continue
 		default:
@@ -568,13 +571,14 @@ func (x *warmRun) waitLimit(st warm.Status, probed bool) (limit time.Duration, p
 		return cmp.Or(timeout, forever), false
 	}
 	timeout = cmp.Or(timeout, askTimeout) // a filter may print nothing for a record
+	atServer := max(x.slot.waits.LastServedAt().Sub(st.Since), 0)
 	if n := int(x.history.lateRows.Load()); !probed && !st.HasAnswered && !x.history.flushes.Load() {
-		if wait := flushProbes[min(n, len(flushProbes)-1)]; wait < timeout {
+		if wait := atServer + flushProbes[min(n, len(flushProbes)-1)]; wait < timeout {
 			return wait, true
 		}
 	}
 	if !probed && x.slot.prep.timeout.Get() == 0 && x.history.flushes.Load() {
-		if wait := max(skipProbe, skipProbeFactor*time.Duration(x.history.slowRow.Load())); wait < timeout {
+		if wait := atServer + max(skipProbe, skipProbeFactor*time.Duration(x.history.slowRow.Load())); wait < timeout {
 			return wait, true
 		}
 	}
@@ -632,7 +636,7 @@ func (x *warmRun) collectEnd(w *WarmProgram, timedOut time.Duration, probedAt ti
 		end.Outcome, end.Reason = volleyv1.Outcome_OUTCOME_TIMED_OUT, fmt.Sprintf("the program has not asked for records in %v", timedOut)
 		return end
 	case !probedAt.IsZero() && end.status.HasAnswered && end.status.Since.Sub(probedAt) < flushTime:
-		x.history.lateRows.Add(1)
+		x.history.lateRows.CompareAndSwap(x.lateRowsAtProbe, x.lateRowsAtProbe+1)
 		x.tasks.notes.hadLateRow = true
 	case !probedAt.IsZero() && end.status.HasAnswered:
 		x.history.flushes.Store(true)

@@ -71,6 +71,7 @@ func (x *interceptor) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 }
 
 func (x *interceptor) serveRequest(w http.ResponseWriter, req *http.Request) {
+	defer x.requester.Waits.noteServing()()
 	r := x.routeTo(req.URL)
 	if r.key != "" {
 		x.crawl.serveRealURL(w, req, r)

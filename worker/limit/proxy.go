@@ -55,6 +55,7 @@ type proxiedTask struct {
 	crawl     *crawler        // nil: it fetches no pages
 	intercept *interceptor    // nil: its job has no `proxy`
 	egress    *Egress         // of its forward proxy
+	waits     *Waits          // may be nil
 	host      string          // at which it reaches the proxy
 	ctx       context.Context // ends with the task
 	stop      context.CancelFunc
@@ -121,7 +122,7 @@ func (p *Proxy) Open(requester Requester, routes []*ProxyRoute) (forward string,
 // OpenWith is Open for a task whose forward proxy also has an interception, unless that is nil.
 func (p *Proxy) OpenWith(requester Requester, routes []*ProxyRoute, in *Interception) (forward string, end func(), err error) {
 	direct := NewEgress(p, nil, httpproxy.Config{})
-	t := &proxiedTask{egress: direct}
+	t := &proxiedTask{egress: direct, waits: requester.Waits}
 	var host, key string
 	if in != nil {
 		t.intercept = newInterceptor(p, requester, in)
@@ -238,6 +239,9 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	defer context.AfterFunc(t.ctx, cancel)()
 	req = req.WithContext(ctx)
 	req.URL.RawPath = escapeStrayBytes(req.URL.RawPath)
+	if req.Method != http.MethodConnect { // a tunnel stays open between its requests
+		defer t.waits.noteServing()()
+	}
 	if forward {
 		p.serveForward(w, req, t)
 		return

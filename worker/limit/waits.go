@@ -5,6 +5,7 @@ package limit
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/volley-batch/volley/internal/sys/clock"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -25,6 +26,9 @@ type Waits struct {
 	paused   bool
 	hasAsked bool              // since BeginProcess
 	forward  func(paused bool) // nil: none
+	// serving counts the requests that the proxy is answering, and servedAt is when the last ended, by Clock.
+	serving  int
+	servedAt time.Time
 }
 
 // limitWaits counts the permits of one limit that a task waits for, and those with slots that it holds.
@@ -134,6 +138,35 @@ func (w *Waits) noteWrite() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.wroteAt = clock.Now()
+	}
+}
+
+// LastServedAt returns when the proxy was last busy with a request of the task, by Clock; zero: never. w may be nil.
+func (w *Waits) LastServedAt() time.Time {
+	if w == nil {
+		return time.Time{}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.serving > 0 {
+		return w.Clock.Now()
+	}
+	return w.servedAt
+}
+
+// noteServing counts a request to the proxy until end is called.
+func (w *Waits) noteServing() (end func()) {
+	if w == nil {
+		return func() {}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.serving++
+	return func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.serving--
+		w.servedAt = w.Clock.Now()
 	}
 }
 

@@ -3,11 +3,13 @@
 package limit
 
 import (
+	"net/http"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/volley-batch/volley/internal/testing/waittest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -46,5 +48,32 @@ func TestForwardedPauseBeginsAndEndsWithTheForwarding(t *testing.T) {
 	endWait()
 	if !slices.Equal(got, []bool{true, false}) {
 		t.Errorf("forwarded %v", got)
+	}
+}
+
+func TestWaitsKnowWhenTheProxyLastServed(t *testing.T) {
+	t.Parallel()
+	waits := new(Waits)
+	if at := waits.LastServedAt(); !at.IsZero() {
+		t.Errorf("before any request it was at %v", at)
+	}
+	arrivedAt := make(chan time.Time, 1)
+	upstream := serve(t, false, func(http.ResponseWriter, *http.Request) {
+		now := waits.Clock.Now()
+		if at := waits.LastServedAt(); at.Before(now) {
+			t.Errorf("during a request it was at %v, before %v", at, now)
+		}
+		arrivedAt <- now
+	})
+	base, _ := newProxyOf(t, Requester{Taker: &fakeTaker{}, Waits: waits}, upstream, "")
+	resp, _ := fetch(t, client(t), http.MethodGet, base, "")
+	_ = resp.Body.Close()
+	waittest.Until(t, "the end of the request", func() bool {
+		at := waits.LastServedAt()
+		time.Sleep(time.Millisecond)
+		return waits.LastServedAt().Equal(at)
+	})
+	if arrived := <-arrivedAt; waits.LastServedAt().Before(arrived) {
+		t.Errorf("after a request it was at %v, before %v", waits.LastServedAt(), arrived)
 	}
 }
