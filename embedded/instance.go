@@ -358,6 +358,11 @@ func (in *Instance) PrepareClose(ctx context.Context, all bool, wait func()) (go
 	return goOn, err
 }
 
+// HasProxiedTasks reports whether Close will first wait for tasks of other commands, whose requests pass through this process.
+func (in *Instance) HasProxiedTasks() bool {
+	return in.worker != nil && in.worker.agent.HasProxiedTasks()
+}
+
 // Kill ends the tasks of this process without a grace period, and returns how many there were.
 // others reports whether tasks keep running under the supervisor. It blocks for some seconds at
 // most. After it, the instance can only be closed. It may be called while another goroutine uses

@@ -521,6 +521,7 @@ func (a *Agent) detachTasks() {
 	}
 	a.mu.Unlock()
 	_ = a.mu.await(context.Background(), func() bool { return a.sched.busyUnsupervised() == 0 && !a.sched.hasBusyProgram() }) // SIGKILL follows the grace
+	a.sched.awaitProxiedTasks()
 	a.mu.Lock()
 	awaitPrograms := a.sched.programs.dismissAll()
 	a.mu.Unlock()
@@ -629,6 +630,13 @@ func (a *Agent) HasApart() bool {
 		}
 	}
 	return a.sched.busy > a.sched.busyUnsupervised()
+}
+
+// HasProxiedTasks reports whether Detach would first wait for tasks whose requests pass through this agent.
+func (a *Agent) HasProxiedTasks() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.sched.proxyNeededUntil().After(time.Now())
 }
 
 // Busy reports whether any task is running, and whether any is waiting to start.

@@ -546,6 +546,7 @@ func (sc *scheduler) assignTask(s *slot, l *lease, warm *executor.WarmProgram) {
 	sc.reserveRoom(s, l.job, l.needOf(s.held.First))
 	sc.busy++
 	sc.setUpTask(s, l)
+	s.noteProxyUse()
 	if l.job.Spec.GetSbatch() != nil && sc.cfg.Launch != "" {
 		s.hasAllTime = sc.allocation.noteStart(l.job.Spec, sc.busy)
 	}

@@ -31,6 +31,8 @@ type slot struct {
 	// reservedFor is the job whose tasks keep it busy; nil: it is idle, or a guest.
 	reservedFor *job
 	wait        taskWait
+	// proxyNeededUntil is for how long a detaching agent waits for its task; see proxiedTaskTime.
+	proxyNeededUntil time.Time
 	// hasAllTime is the answer of allocation.noteStart.
 	hasAllTime bool
 	// overlap is set while it runs tasks of a warm program. It is then busy even without a lease.

@@ -637,7 +637,7 @@ func (s *Slot) buildCommand(c *execution) error {
 		return err
 	}
 	b.addToolsDir(rank != nil)
-	usesProxy := len(p.upstreams) > 0 || len(t.Spec.GetProxy()) > 0
+	usesProxy := t.UsesProxy()
 	if usesProxy || (c.mapTask != nil && c.mapTask.tracker.Len() > 1) { // the halves of a shard may take permits themselves
 		s.answers.BeginProcess(describeProgram(c))
 	}

@@ -270,6 +270,11 @@ func (t *Task) CurrentWait(pauses *limit.Pauses) *volleyv1.Wait {
 	return nil
 }
 
+// UsesProxy reports whether its requests pass through this process.
+func (t *Task) UsesProxy() bool {
+	return len(t.Spec.GetProxy()) > 0 || (t.Prepared != nil && len(t.Prepared.upstreams) > 0)
+}
+
 // HasSeveralUpstreams reports whether its job makes requests under several limits.
 func (t *Task) HasSeveralUpstreams() bool {
 	proxied := map[string]bool{}

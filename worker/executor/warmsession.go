@@ -14,7 +14,7 @@ import (
 // Nothing of t is kept, since the process outlives it.
 func (s *Slot) setUpSession(w *WarmProgram, t *Task) {
 	s.spec.Env = append(slices.Clip(s.spec.Env), warm.ProtocolVariable, warm.WarningsVariable, warm.FilesVariable, warm.AgainVariable)
-	if len(s.prep.upstreams) > 0 || len(t.Spec.GetProxy()) > 0 {
+	if t.UsesProxy() {
 		s.spec.Env = append(s.spec.Env, warm.ReplayVariable)
 	}
 	s.answers.BeginProcess(describeWarmProgram(t.Spec, w.session))

@@ -37,6 +37,9 @@ func handOver(ctx context.Context, s *Session, a *attachment, own []string, onWa
 	if !order.isNeeded && err != nil && len(others) > 0 {
 		note(handedBackText(others))
 	}
+	if a.instance.HasProxiedTasks() && len(others) > 0 {
+		note("waiting for the requests that tasks of other commands send through this one")
+	}
 	for _, id := range slices.Concat(others, timed) {
 		if !slices.Contains(order.announced, id) && !a.instance.IsFollowed(id) {
 			order.announced = append(order.announced, id)
