@@ -25,7 +25,7 @@ func billsWithAlarms(r *journalv1.WorkerReport) (bills []*volleyv1.Bill) {
 
 func clearAlarms(b *volleyv1.Bill) {
 	b.NotUnderstood = 0
-	b.NotUnderstoodEndpoint = ""
+	b.NotUnderstoodEndpoint = nil
 	b.NoCredit = 0
 }
 

@@ -14,7 +14,7 @@ func TestAlarmStopsOnlyItsOwnRun(t *testing.T) {
 	t.Parallel()
 	for kind, charge := range map[*finding.Kind]*volleyv1.Bill{
 		finding.NoCredit:          {NoCredit: 1},
-		finding.CallNotUnderstood: {NotUnderstood: 1, NotUnderstoodEndpoint: "batches"},
+		finding.CallNotUnderstood: {NotUnderstood: 1, NotUnderstoodEndpoint: new("batches")},
 		finding.ModelWithoutPrice: {Unpriced: 1},
 	} {
 		t.Run(kind.Name, func(t *testing.T) {

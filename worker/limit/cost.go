@@ -236,7 +236,7 @@ func (c *requestCost) billFor(o outcome) *volleyv1.Bill {
 		bill.Unpriced = 1
 	case c.isNotUnderstood(o, price):
 		bill.NotUnderstood = 1
-		bill.NotUnderstoodEndpoint = c.paidEndpoint
+		bill.NotUnderstoodEndpoint = new(c.paidEndpoint)
 	}
 	return bill
 }

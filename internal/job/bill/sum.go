@@ -47,7 +47,9 @@ func Add(sum, more *volleyv1.Bill) {
 	for i, n := range countersOf(more) {
 		*into[i] = addSaturating(*into[i], *n)
 	}
-	sum.NotUnderstoodEndpoint = cmp.Or(sum.GetNotUnderstoodEndpoint(), more.GetNotUnderstoodEndpoint())
+	if endpoint := cmp.Or(sum.GetNotUnderstoodEndpoint(), more.GetNotUnderstoodEndpoint()); endpoint != "" {
+		sum.NotUnderstoodEndpoint = &endpoint
+	}
 }
 
 // Sum returns a new bill.

@@ -65,7 +65,8 @@ type Bill struct {
 	// whose usage the worker could not read. A rerun begins again at 0.
 	NotUnderstood uint64 `protobuf:"varint,19,opt,name=not_understood,json=notUnderstood,proto3" json:"not_understood,omitempty"`
 	// The last segment of the path of the first of them, such as "batches".
-	NotUnderstoodEndpoint string `protobuf:"bytes,20,opt,name=not_understood_endpoint,json=notUnderstoodEndpoint,proto3" json:"not_understood_endpoint,omitempty"`
+	// Unset if there is none, so that the JSON of a bill otherwise has only numbers.
+	NotUnderstoodEndpoint *string `protobuf:"bytes,20,opt,name=not_understood_endpoint,json=notUnderstoodEndpoint,proto3,oneof" json:"not_understood_endpoint,omitempty"`
 	// Requests that were refused because the account has no credit. A rerun begins
 	// again at 0.
 	NoCredit      uint64 `protobuf:"varint,21,opt,name=no_credit,json=noCredit,proto3" json:"no_credit,omitempty"`
@@ -237,8 +238,8 @@ func (x *Bill) GetNotUnderstood() uint64 {
 }
 
 func (x *Bill) GetNotUnderstoodEndpoint() string {
-	if x != nil {
-		return x.NotUnderstoodEndpoint
+	if x != nil && x.NotUnderstoodEndpoint != nil {
+		return *x.NotUnderstoodEndpoint
 	}
 	return ""
 }
@@ -600,7 +601,7 @@ var File_volley_v1_bill_proto protoreflect.FileDescriptor
 
 const file_volley_v1_bill_proto_rawDesc = "" +
 	"\n" +
-	"\x14volley/v1/bill.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xb4\x06\n" +
+	"\x14volley/v1/bill.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xd5\x06\n" +
 	"\x04Bill\x12 \n" +
 	"\brequests\x18\x01 \x01(\x04B\x04\x80\xd3\x18\n" +
 	"R\brequests\x12'\n" +
@@ -642,9 +643,10 @@ const file_volley_v1_bill_proto_rawDesc = "" +
 	"R\brepeated\x12'\n" +
 	"\fnot_repeated\x18\x12 \x01(\x04B\x04\x80\xd3\x18\n" +
 	"R\vnotRepeated\x12+\n" +
-	"\x0enot_understood\x18\x13 \x01(\x04B\x04\x80\xd3\x18\vR\rnotUnderstood\x12<\n" +
-	"\x17not_understood_endpoint\x18\x14 \x01(\tB\x04\x80\xd3\x18\vR\x15notUnderstoodEndpoint\x12!\n" +
-	"\tno_credit\x18\x15 \x01(\x04B\x04\x80\xd3\x18\vR\bnoCredit\"R\n" +
+	"\x0enot_understood\x18\x13 \x01(\x04B\x04\x80\xd3\x18\vR\rnotUnderstood\x12A\n" +
+	"\x17not_understood_endpoint\x18\x14 \x01(\tB\x04\x80\xd3\x18\vH\x00R\x15notUnderstoodEndpoint\x88\x01\x01\x12!\n" +
+	"\tno_credit\x18\x15 \x01(\x04B\x04\x80\xd3\x18\vR\bnoCreditB\x1a\n" +
+	"\x18_not_understood_endpoint\"R\n" +
 	"\tLimitBill\x12\x1a\n" +
 	"\x05limit\x18\x01 \x01(\tB\x04\x80\xd3\x18\n" +
 	"R\x05limit\x12)\n" +
@@ -724,6 +726,7 @@ func file_volley_v1_bill_proto_init() {
 		return
 	}
 	file_volley_v1_format_proto_init()
+	file_volley_v1_bill_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
