@@ -26,6 +26,7 @@ func TestInputRules(t *testing.T) {
 		{"repository", &in{Path: ".git", Directory: true, External: "/p/.git"}, repositoryInput},
 		{"software-of-the-machine", &in{Path: "usr/bin/awk", External: "/usr/bin/awk"}, packageInput},
 		{"software-of-the-machine", &in{Path: "home/.pyenv/shims/python", External: "/home/.pyenv/shims/python"}, packageInput},
+		{"software-of-the-machine", &in{Path: "opt/conda/bin/python3.15", External: "/opt/conda/bin/python3.15"}, packageInput},
 		{"software-of-the-machine", &in{Path: "opt/libpython3.11.so.1.0", External: "/opt/libpython3.11.so.1.0"}, packageInput},
 		{"editable-package-outside", &in{Path: "home/lib/tools.py", External: "/home/lib/tools.py", Digest: []byte("tools")}, packageInput},
 		{"credentials", &in{Path: ".env", External: "/p/.env"}, credentialInput},
