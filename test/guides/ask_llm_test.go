@@ -68,10 +68,11 @@ func peakUse(calls []modelCall, window time.Duration, amountOf func(modelCall) i
 	return peak
 }
 
-// checkError continues the loop at the end of the guide's script.
+// checkError continues the loop at the end of the guide's script. The client pickles only the class and the status of an error.
 const checkError = `    if isinstance(answer, volley.ItemError):
         error = answer.error
-        assert isinstance(error, openai.BadRequestError) and (error.status_code, error.code) == (400, "context_length_exceeded")
+        assert isinstance(error, openai.BadRequestError) and error.status_code == 400, repr(error)
+        assert "not accepted" in str(answer)
 `
 
 // TestAskLLM kills the script of docs/guides/llm-apis.md halfway, together with its coordinator and worker.
