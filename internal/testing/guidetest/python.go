@@ -22,7 +22,7 @@ import (
 // The environment stays in .bin/guides, and tests with equal requirements share it, so they must not change it.
 func Python(tb testing.TB, requirements string) string {
 	tb.Helper()
-	key := sha256.Sum256([]byte(RunOnline(tb, "python3", "-VV") + readPinned(tb, requirements)))
+	key := sha256.Sum256([]byte(RunOnline(tb, findInterpreter(tb, requirements), "-VV") + readPinned(tb, requirements)))
 	parent := filepath.Join(filepath.Dir(RunOnline(tb, "go", "env", "GOMOD")), ".bin", "guides")
 	if err := os.MkdirAll(parent, 0o755); err != nil {
 		tb.Fatal(err)
@@ -47,8 +47,20 @@ func Python(tb testing.TB, requirements string) string {
 func InstallPython(tb testing.TB, dir, requirements string) {
 	tb.Helper()
 	readPinned(tb, requirements)
-	RunOnline(tb, "python3", "-m", "venv", "--clear", dir)
+	RunOnline(tb, findInterpreter(tb, requirements), "-m", "venv", "--clear", dir)
 	RunOnline(tb, filepath.Join(dir, "bin", "python"), "-m", "pip", "install", "--quiet", "--no-compile", "-r", requirements)
+}
+
+// findInterpreter returns python3, unless a .python-version beside the requirements names the version that they need.
+func findInterpreter(tb testing.TB, requirements string) string {
+	tb.Helper()
+	version, err := os.ReadFile(filepath.Join(filepath.Dir(requirements), ".python-version"))
+	if err != nil {
+		return "python3"
+	}
+	program := "python" + strings.TrimSpace(string(version))
+	// A shim of pyenv works only below that file.
+	return RunOnline(tb, "sh", "-ec", `cd "$0"; "$1" -c "import sys; print(sys.executable)"`, filepath.Dir(requirements), program)
 }
 
 // RunOnline runs a command in the developer's environment, for instance to download a model, and returns its output.
