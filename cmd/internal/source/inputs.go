@@ -20,8 +20,8 @@ import (
 // maxCopiedBytes is the size above which an input that tasks use in place has no digest of its content.
 const maxCopiedBytes = 64 << 20
 
-// softwareRE matches a shared library, a Python interpreter, and the programs of a tool in a hidden folder, such as pyenv.
-var softwareRE = lazyregexp.New(`/lib[^/]*\.(so[.\d]*|dylib)$|/bin/python[.\d]*t?$|/\.[^/]+/(.*/)?(bin|shims|libexec)/[^/]+$`)
+// softwareRE matches a shared library, and the programs of a tool in a hidden folder, such as pyenv.
+var softwareRE = lazyregexp.New(`/lib[^/]*\.(so[.\d]*|dylib)$|/\.[^/]+/(.*/)?(bin|shims|libexec)/[^/]+$`)
 
 // inputKind says what becomes of an input.
 type inputKind int

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
 
 var credentialFolders = []string{".ssh", ".aws", ".azure", ".kube", ".docker", ".gnupg", "gcloud", "secrets", ".secrets"}
@@ -46,9 +48,12 @@ func HasSecretName(name string) bool {
 	return IsDotenv(base)
 }
 
-// IsMachinePath reports whether a path outside the project belongs to the system, to a cache or to credentials that are renewed.
+// pythonRE matches the library and the interpreter of a Python, wherever it is installed.
+var pythonRE = lazyregexp.New(`/lib/python|/bin/python[.\d]*t?$`)
+
+// IsMachinePath reports whether a path outside the project belongs to the system, to Python, to a cache or to credentials that are renewed.
 func IsMachinePath(abs string) bool {
-	return IsSystemPath(abs) || strings.Contains(abs, "/lib/python") || slices.ContainsFunc(strings.Split(abs, "/"), func(element string) bool {
+	return IsSystemPath(abs) || pythonRE.MatchString(abs) || slices.ContainsFunc(strings.Split(abs, "/"), func(element string) bool {
 		return slices.Contains(credentialFolders, element) || slices.Contains([]string{".cache", "Caches", ".triton"}, element) || strings.HasPrefix(element, "torchinductor_")
 	})
 }

@@ -21,3 +21,19 @@ func TestSecretNames(t *testing.T) {
 		}
 	}
 }
+
+func TestPythonBelongsToTheMachine(t *testing.T) {
+	t.Parallel()
+	for path, want := range map[string]bool{
+		"/opt/conda/bin/python":                    true,
+		"/home/a/.pyenv/versions/3/bin/python3.15": true,
+		"/sw/bin/python3.15t":                      true,
+		"/opt/conda/lib/python3.15/os.py":          true,
+		"/data/bin/python_scores.csv":              false,
+		"/data/bin/python/a.csv":                   false,
+	} {
+		if got := IsMachinePath(path); got != want {
+			t.Errorf("%s: got %v, want %v", path, got, want)
+		}
+	}
+}
