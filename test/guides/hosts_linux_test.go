@@ -46,6 +46,7 @@ func TestHosts(t *testing.T) {
 	t.Run("ssh", func(t *testing.T) {
 		lab := hoststest.New(t)
 		hosts := []*hoststest.Host{lab.AddHost("gpu1"), lab.AddHost("gpu2"), lab.AddHost("gpu3")}
+		installPythonOn(python, hosts...)
 		before := listFilesOn(hosts...)
 		laptop := newLaptop(t, lab)
 		submitAndLeave(laptop, "ssh:gpu1,gpu2", hosts[:2]...)
@@ -55,12 +56,20 @@ func TestHosts(t *testing.T) {
 	t.Run("slurm", func(t *testing.T) {
 		lab := hoststest.New(t)
 		login := lab.AddSlurm("login")
+		installPythonOn(python, login, lab.Host("n1"), lab.Host("n2"))
 		before := listFilesOn(login)
 		laptop := newLaptop(t, lab)
 		submitAndLeave(laptop, "slurm:login", login)
 		t.Log(laptop.run("volley rm --hosts"))
 		wantNothingOfVolley(t, before, login)
 	})
+}
+
+// installPythonOn gives hosts the Python of an environment's bin folder, since they cannot download it.
+func installPythonOn(bin string, hosts ...*hoststest.Host) {
+	for _, host := range hosts {
+		host.InstallPython(filepath.Join(bin, "python"))
+	}
 }
 
 func submitAndLeave(w *workspace, target string, hosts ...*hoststest.Host) {

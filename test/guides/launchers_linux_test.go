@@ -41,6 +41,7 @@ func TestTwoHosts(t *testing.T) {
 	lab := hoststest.New(t)
 	gpu1 := lab.AddHost("gpu1")
 	gpu2 := lab.AddHost("gpu2")
+	installPythonOn(python, gpu1, gpu2)
 	wheels := serveWheels(t, python, gpu1, gpu2)
 	for _, file := range []string{"examples/launchers/sharded.yaml", "examples/launchers/accelerated.yaml"} {
 		job := strings.TrimSuffix(filepath.Base(file), ".yaml")

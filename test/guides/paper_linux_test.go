@@ -44,11 +44,12 @@ func TestPaper(t *testing.T) {
 	guidetest.RunOnline(t, venv+"/bin/python", "-m", "pip", "install", "--quiet", "--no-compile", "scikit-learn==1.9.1")
 	w.must(buildtest.Build(t.Context(), filepath.Join(bin, "volley"), "cmd/volley", yearLaterFlag))
 	t.Log(w.run("volley run final.yaml"))
-	requireLines(w, w.run("volley compare 2 final"), `package scikit-learn +1\.7\.2 +1\.9\.1`, `-.*batch_size=16.*`, `\+.*batch_size=64.*`)
+	requireLines(w, w.run("volley compare 2 final"), `package scikit-learn +1\.10\.0 +1\.9\.1`, `-.*batch_size=16.*`, `\+.*batch_size=64.*`)
 	t.Log(w.run("volley get 2 --best 1 --source --to winner"))
 
 	host := hoststest.New(t).AddHost("bare")
 	host.Install(filepath.Join(bin, "volley"))
+	installPythonOn(venv+"/bin", host)
 	guidetest.RunOnline(t, venv+"/bin/python", "-m", "pip", "download", "--quiet", "-d", filepath.Join(w.project, "wheels"), "-r", studyRequirements)
 	w.run("tar -c winner wheels -f " + host.Path(hoststest.Home+"/paper.tar"))
 	t.Log(host.Run("tar -xf paper.tar; cd winner; PIP_NO_INDEX=1 PIP_FIND_LINKS=~/wheels volley run"))

@@ -90,6 +90,20 @@ func (h *Host) Install(program string) {
 	h.RunAsRoot("ln -sf /home/software/* /usr/local/bin")
 }
 
+// InstallPython makes the installation behind a Python of this machine the host's python3, without its packages.
+func (h *Host) InstallPython(python string) {
+	h.lab.t.Helper()
+	prefix := strings.TrimSpace(h.outputOf(waittest.Command(h.lab.t, python, "-c", "import os, sys; print(os.path.realpath(sys.base_prefix))")))
+	if prefix == "/usr" {
+		return
+	}
+	const copyFiles = `mkdir -p "$1"; cd "$0"; tar -c --exclude='site-packages/*' bin/python* lib | tar -x -C "$1"`
+	h.outputOf(waittest.Command(h.lab.t, "sh", "-ec", copyFiles, prefix, h.Path(prefix)))
+	if prefix != "/usr/local" {
+		h.outputOf(h.CommandAsRoot("/bin/ln", "-s", prefix+"/bin/python3", "/usr/local/bin/python3"))
+	}
+}
+
 // HideSlurm makes the commands of Slurm unusable, which the host has from this machine.
 func (h *Host) HideSlurm() {
 	h.lab.t.Helper()
