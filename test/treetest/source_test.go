@@ -38,6 +38,7 @@ var sleepers = map[string]string{
 	"bench/schedules_test.go":                        "it measures the CPU time of a coordinator that waits",
 	"test/e2e/schedules_killed_test.go":              "its kills and submits come at random moments",
 	"test/e2e/shared_folder_test.go":                 "its kills come at random moments",
+	"test/e2e/full_quota_test.go":                    "its server answers after a set time",
 	"test/guides/training_test.go":                   "a save is complete after a second of rest, and no event says so",
 	"coordinator/internal/notify/bad_news_test.go":   "a helper makes the bubbles of its tests",
 	"coordinator/internal/notify/notifier_test.go":   "a helper makes the bubbles of its tests",

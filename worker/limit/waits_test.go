@@ -69,9 +69,8 @@ func TestWaitsKnowWhenTheProxyLastServed(t *testing.T) {
 	resp, _ := fetch(t, client(t), http.MethodGet, base, "")
 	_ = resp.Body.Close()
 	waittest.Until(t, "the end of the request", func() bool {
-		at := waits.LastServedAt()
-		time.Sleep(time.Millisecond)
-		return waits.LastServedAt().Equal(at)
+		now := waits.Clock.Now()
+		return waits.LastServedAt().Before(now)
 	})
 	if arrived := <-arrivedAt; waits.LastServedAt().Before(arrived) {
 		t.Errorf("after a request it was at %v, before %v", waits.LastServedAt(), arrived)
