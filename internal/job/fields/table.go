@@ -149,6 +149,7 @@ var table = []message{
 		{"wandb", 9, both, identity, "sweep files of W&B"},
 		{"start_points", 10, both, 0, "sweep.startWith"},
 		{"config_files", 10, both, identity, "sweep.config"},
+		{"as_written", 6, nobody, 0, ""},
 	}},
 	{"ConfigFile", []row{
 		{"path", 10, nobody, identity, ""},
@@ -569,6 +570,7 @@ var table = []message{
 		{"index", 6, nobody, 0, ""},
 		{"size", 6, nobody, 0, ""},
 		{"first", 6, nobody, 0, ""},
+		{"params", 6, nobody, 0, ""},
 	}},
 	{"Container", []row{
 		{"image", 7, nobody, public | identity | planned, ""}, // ListImages shows the same of every image on a node
@@ -708,6 +710,7 @@ var table = []message{
 		{"named_after_script", 6, nobody, 0, ""},
 		{"job_file", 6, nobody, incidental, ""},
 		{"starts_at_submit", 6, nobody, incidental, ""},
+		{"by_content", 11, coordinator, 0, "reuse.byContent"},
 	}},
 	{"VersionPart", []row{
 		{"name", 6, nobody, 0, ""},

@@ -903,8 +903,14 @@ type PlanJobResponse struct {
 	ChangedPaths []string `protobuf:"bytes,1110,rep,name=changed_paths,json=changedPaths,proto3" json:"changed_paths,omitempty"`
 	// Some tasks run again only for added outputs, from their last checkpoints.
 	ResumesForOutputs bool `protobuf:"varint,1111,opt,name=resumes_for_outputs,json=resumesForOutputs,proto3" json:"resumes_for_outputs,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The run time of the finished tasks that an edit repeats, in milliseconds. Of a
+	// map whose records are reused one by one, it is their share of their job's.
+	// 0: there are none, or the coordinator is older.
+	RepeatedMs int64 `protobuf:"varint,1230,opt,name=repeated_ms,json=repeatedMs,proto3" json:"repeated_ms,omitempty"`
+	// Accepting the edit would keep results of those tasks.
+	CanAccept     bool `protobuf:"varint,1231,opt,name=can_accept,json=canAccept,proto3" json:"can_accept,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PlanJobResponse) Reset() {
@@ -1150,6 +1156,20 @@ func (x *PlanJobResponse) GetChangedPaths() []string {
 func (x *PlanJobResponse) GetResumesForOutputs() bool {
 	if x != nil {
 		return x.ResumesForOutputs
+	}
+	return false
+}
+
+func (x *PlanJobResponse) GetRepeatedMs() int64 {
+	if x != nil {
+		return x.RepeatedMs
+	}
+	return 0
+}
+
+func (x *PlanJobResponse) GetCanAccept() bool {
+	if x != nil {
+		return x.CanAccept
 	}
 	return false
 }
@@ -7217,7 +7237,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
 	"reads_only\x18\xe2\x04 \x01(\bR\treadsOnly\x12\x1e\n" +
 	"\n" +
-	"find_paths\x18\x8f\x06 \x03(\tR\tfindPaths\"\x86\t\n" +
+	"find_paths\x18\x8f\x06 \x03(\tR\tfindPaths\"\xc8\t\n" +
 	"\x0fPlanJobResponse\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x1d\n" +
@@ -7256,7 +7276,11 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\vfound_kinds\x18\xcd\b \x03(\tR\n" +
 	"foundKinds\x12$\n" +
 	"\rchanged_paths\x18\xd6\b \x03(\tR\fchangedPaths\x12/\n" +
-	"\x13resumes_for_outputs\x18\xd7\b \x01(\bR\x11resumesForOutputs\"}\n" +
+	"\x13resumes_for_outputs\x18\xd7\b \x01(\bR\x11resumesForOutputs\x12 \n" +
+	"\vrepeated_ms\x18\xce\t \x01(\x03R\n" +
+	"repeatedMs\x12\x1e\n" +
+	"\n" +
+	"can_accept\x18\xcf\t \x01(\bR\tcanAccept\"}\n" +
 	"\fDeferredPlan\x124\n" +
 	"\n" +
 	"depends_on\x18\x01 \x03(\v2\x15.volley.v1.DependencyR\tdependsOn\x12&\n" +

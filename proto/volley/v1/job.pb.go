@@ -226,6 +226,9 @@ const (
 	// results so far. Until then its task is PENDING and has no parameters. Needs
 	// JobSpec.metric and Hello.knows_format9.
 	Sampler_SAMPLER_TPE Sampler = 8
+	// Bayesian optimisation with a Gaussian process. All that is said of
+	// SAMPLER_TPE holds for it too. Needs a Hello.job_format of 11.
+	Sampler_SAMPLER_GP Sampler = 9
 )
 
 // Enum value maps for Sampler.
@@ -240,6 +243,7 @@ var (
 		6: "SAMPLER_LIST",
 		7: "SAMPLER_FILE",
 		8: "SAMPLER_TPE",
+		9: "SAMPLER_GP",
 	}
 	Sampler_value = map[string]int32{
 		"SAMPLER_UNSPECIFIED": 0,
@@ -251,6 +255,7 @@ var (
 		"SAMPLER_LIST":        6,
 		"SAMPLER_FILE":        7,
 		"SAMPLER_TPE":         8,
+		"SAMPLER_GP":          9,
 	}
 )
 
@@ -2421,7 +2426,10 @@ type PlaceUse struct {
 	// How many tasks there are: {size}, VOLLEY_SIZE, AWS_BATCH_JOB_ARRAY_SIZE.
 	Size bool `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
 	// Maps: the number of the task's first record, {first}.
-	First         bool `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"`
+	First bool `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"`
+	// The parameters by their names, in VOLLEY_PARAMS or VOLLEY_PARAM_NAME. They then
+	// count beside the command into which they are filled.
+	Params        bool `protobuf:"varint,4,opt,name=params,proto3" json:"params,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2473,6 +2481,13 @@ func (x *PlaceUse) GetSize() bool {
 func (x *PlaceUse) GetFirst() bool {
 	if x != nil {
 		return x.First
+	}
+	return false
+}
+
+func (x *PlaceUse) GetParams() bool {
+	if x != nil {
+		return x.Params
 	}
 	return false
 }
@@ -3462,7 +3477,12 @@ type Sweep struct {
 	// absent cell is drawn. Needs a Hello.job_format of 10.
 	StartPoints *Table `protobuf:"bytes,9,opt,name=start_points,json=startPoints,proto3" json:"start_points,omitempty"`
 	// Needs a Hello.job_format of 10.
-	ConfigFiles   []*ConfigFile `protobuf:"bytes,10,rep,name=config_files,json=configFiles,proto3" json:"config_files,omitempty"`
+	ConfigFiles []*ConfigFile `protobuf:"bytes,10,rep,name=config_files,json=configFiles,proto3" json:"config_files,omitempty"`
+	// The random, Sobol or Latin hypercube search that the user wrote, if this sweep
+	// is made from it: a list of its points without duplicates, or the search with
+	// the trials of earlier jobs as start points. Tasks do not depend on it, so an
+	// older program may skip it.
+	AsWritten     *Sweep `protobuf:"bytes,11,opt,name=as_written,json=asWritten,proto3" json:"as_written,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3563,6 +3583,13 @@ func (x *Sweep) GetStartPoints() *Table {
 func (x *Sweep) GetConfigFiles() []*ConfigFile {
 	if x != nil {
 		return x.ConfigFiles
+	}
+	return nil
+}
+
+func (x *Sweep) GetAsWritten() *Sweep {
+	if x != nil {
+		return x.AsWritten
 	}
 	return nil
 }
@@ -8769,11 +8796,12 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\x05value\x18\x02 \x01(\tB\x03\x80\x01\x01R\x05value\x12\x1b\n" +
 	"\x06sealed\x18\x03 \x01(\fB\x03\x80\x01\x01R\x06sealed\x12\x1b\n" +
-	"\x05login\x18\xba\t \x01(\tB\x04\x80\xd3\x18\vR\x05login\"J\n" +
+	"\x05login\x18\xba\t \x01(\tB\x04\x80\xd3\x18\vR\x05login\"b\n" +
 	"\bPlaceUse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\bR\x05index\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\bR\x04size\x12\x14\n" +
-	"\x05first\x18\x03 \x01(\bR\x05first\"\xb9\x04\n" +
+	"\x05first\x18\x03 \x01(\bR\x05first\x12\x16\n" +
+	"\x06params\x18\x04 \x01(\bR\x06params\"\xb9\x04\n" +
 	"\n" +
 	"Checkpoint\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x19\n" +
@@ -8858,7 +8886,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05array\x18\x01 \x01(\x04H\x00R\x05array\x12(\n" +
 	"\x05sweep\x18\x02 \x01(\v2\x10.volley.v1.SweepH\x00R\x05sweep\x12\"\n" +
 	"\x03map\x18\x03 \x01(\v2\x0e.volley.v1.MapH\x00R\x03mapB\x06\n" +
-	"\x04kind\"\xa8\x03\n" +
+	"\x04kind\"\xd9\x03\n" +
 	"\x05Sweep\x12,\n" +
 	"\asampler\x18\x01 \x01(\x0e2\x12.volley.v1.SamplerR\asampler\x12\x16\n" +
 	"\x06points\x18\x02 \x01(\x04R\x06points\x12\x12\n" +
@@ -8872,7 +8900,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"R\vstartPoints\x12>\n" +
 	"\fconfig_files\x18\n" +
 	" \x03(\v2\x15.volley.v1.ConfigFileB\x04\x80\xd3\x18\n" +
-	"R\vconfigFiles\"D\n" +
+	"R\vconfigFiles\x12/\n" +
+	"\n" +
+	"as_written\x18\v \x01(\v2\x10.volley.v1.SweepR\tasWritten\"D\n" +
 	"\n" +
 	"ConfigFile\x12\x18\n" +
 	"\x04path\x18\x01 \x01(\tB\x04\x80\xd3\x18\n" +
@@ -9388,7 +9418,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\aGangEnd\x12\x18\n" +
 	"\x14GANG_END_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fGANG_END_ALL\x10\x01\x12\x11\n" +
-	"\rGANG_END_MAIN\x10\x02*\xb2\x01\n" +
+	"\rGANG_END_MAIN\x10\x02*\xc2\x01\n" +
 	"\aSampler\x12\x17\n" +
 	"\x13SAMPLER_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fSAMPLER_GRID\x10\x01\x12\x0f\n" +
@@ -9398,7 +9428,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\vSAMPLER_LHS\x10\x05\x12\x10\n" +
 	"\fSAMPLER_LIST\x10\x06\x12\x10\n" +
 	"\fSAMPLER_FILE\x10\a\x12\x0f\n" +
-	"\vSAMPLER_TPE\x10\b*?\n" +
+	"\vSAMPLER_TPE\x10\b\x12\x0e\n" +
+	"\n" +
+	"SAMPLER_GP\x10\t*?\n" +
 	"\x05Scale\x12\x15\n" +
 	"\x11SCALE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fSCALE_LINEAR\x10\x01\x12\r\n" +
@@ -9646,79 +9678,80 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	34,  // 67: volley.v1.Sweep.wandb:type_name -> volley.v1.WandbAgent
 	35,  // 68: volley.v1.Sweep.start_points:type_name -> volley.v1.Table
 	33,  // 69: volley.v1.Sweep.config_files:type_name -> volley.v1.ConfigFile
-	36,  // 70: volley.v1.Table.cells:type_name -> volley.v1.Value
-	38,  // 71: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	39,  // 72: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	40,  // 73: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	36,  // 74: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,   // 75: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,   // 76: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,   // 77: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	46,  // 78: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	42,  // 79: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,   // 80: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	100, // 81: volley.v1.Map.grow:type_name -> volley.v1.Grow
-	44,  // 82: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	44,  // 83: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	45,  // 84: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	60,  // 85: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
-	44,  // 86: volley.v1.DataSet.keys:type_name -> volley.v1.IdentityPiece
-	43,  // 87: volley.v1.DataSet.units:type_name -> volley.v1.UnitPlan
-	48,  // 88: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	52,  // 89: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,   // 90: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,   // 91: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	55,  // 92: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
-	101, // 93: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
-	5,   // 94: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
-	56,  // 95: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
-	30,  // 96: volley.v1.LateValues.values:type_name -> volley.v1.Label
-	9,   // 97: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	102, // 98: volley.v1.Metric.score:type_name -> volley.v1.Score
-	103, // 99: volley.v1.Input.role:type_name -> volley.v1.InputRole
-	58,  // 100: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
-	77,  // 101: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
-	78,  // 102: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
-	0,   // 103: volley.v1.Successor.state:type_name -> volley.v1.JobState
-	0,   // 104: volley.v1.Job.state:type_name -> volley.v1.JobState
-	104, // 105: volley.v1.Job.failure:type_name -> volley.v1.Cause
-	63,  // 106: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	105, // 107: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
-	30,  // 108: volley.v1.Job.labels:type_name -> volley.v1.Label
-	69,  // 109: volley.v1.Job.best:type_name -> volley.v1.Best
-	69,  // 110: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
-	57,  // 111: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	106, // 112: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
-	107, // 113: volley.v1.Job.task_warnings:type_name -> volley.v1.TaskWarning
-	68,  // 114: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	67,  // 115: volley.v1.Job.cost:type_name -> volley.v1.Money
-	108, // 116: volley.v1.Job.bill:type_name -> volley.v1.JobBill
-	66,  // 117: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	109, // 118: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	89,  // 119: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	64,  // 120: volley.v1.Job.successor:type_name -> volley.v1.Successor
-	110, // 121: volley.v1.Job.waits:type_name -> volley.v1.Wait
-	111, // 122: volley.v1.Job.silence:type_name -> volley.v1.Silence
-	95,  // 123: volley.v1.Job.warnings:type_name -> volley.v1.Finding
-	12,  // 124: volley.v1.Job.array_indexes:type_name -> volley.v1.IndexRange
-	71,  // 125: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	95,  // 126: volley.v1.Attempt.warnings:type_name -> volley.v1.Finding
-	0,   // 127: volley.v1.Child.state:type_name -> volley.v1.JobState
-	70,  // 128: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	112, // 129: volley.v1.Child.files:type_name -> volley.v1.OutputFile
-	113, // 130: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
-	114, // 131: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
-	74,  // 132: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	73,  // 133: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	115, // 134: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
-	116, // 135: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
-	10,  // 136: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	92,  // 137: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
-	138, // [138:138] is the sub-list for method output_type
-	138, // [138:138] is the sub-list for method input_type
-	138, // [138:138] is the sub-list for extension type_name
-	138, // [138:138] is the sub-list for extension extendee
-	0,   // [0:138] is the sub-list for field type_name
+	32,  // 70: volley.v1.Sweep.as_written:type_name -> volley.v1.Sweep
+	36,  // 71: volley.v1.Table.cells:type_name -> volley.v1.Value
+	38,  // 72: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	39,  // 73: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	40,  // 74: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	36,  // 75: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,   // 76: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,   // 77: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,   // 78: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	46,  // 79: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	42,  // 80: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,   // 81: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	100, // 82: volley.v1.Map.grow:type_name -> volley.v1.Grow
+	44,  // 83: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	44,  // 84: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	45,  // 85: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	60,  // 86: volley.v1.DataSet.bundle:type_name -> volley.v1.Bundle
+	44,  // 87: volley.v1.DataSet.keys:type_name -> volley.v1.IdentityPiece
+	43,  // 88: volley.v1.DataSet.units:type_name -> volley.v1.UnitPlan
+	48,  // 89: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	52,  // 90: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,   // 91: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,   // 92: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	55,  // 93: volley.v1.Deferred.records:type_name -> volley.v1.DeferredRecords
+	101, // 94: volley.v1.Deferred.probe:type_name -> volley.v1.NodeProbe
+	5,   // 95: volley.v1.DeferredRecords.format:type_name -> volley.v1.MapFormat
+	56,  // 96: volley.v1.DeferredRecords.late:type_name -> volley.v1.LateValues
+	30,  // 97: volley.v1.LateValues.values:type_name -> volley.v1.Label
+	9,   // 98: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	102, // 99: volley.v1.Metric.score:type_name -> volley.v1.Score
+	103, // 100: volley.v1.Input.role:type_name -> volley.v1.InputRole
+	58,  // 101: volley.v1.InputNode.inputs:type_name -> volley.v1.Input
+	77,  // 102: volley.v1.BundleIndex.files:type_name -> volley.v1.BundleIndex.File
+	78,  // 103: volley.v1.BundleIndex.chunks:type_name -> volley.v1.BundleIndex.Chunk
+	0,   // 104: volley.v1.Successor.state:type_name -> volley.v1.JobState
+	0,   // 105: volley.v1.Job.state:type_name -> volley.v1.JobState
+	104, // 106: volley.v1.Job.failure:type_name -> volley.v1.Cause
+	63,  // 107: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	105, // 108: volley.v1.Job.summary:type_name -> volley.v1.WorkSummary
+	30,  // 109: volley.v1.Job.labels:type_name -> volley.v1.Label
+	69,  // 110: volley.v1.Job.best:type_name -> volley.v1.Best
+	69,  // 111: volley.v1.Job.best_per_value:type_name -> volley.v1.Best
+	57,  // 112: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	106, // 113: volley.v1.Job.stage_times:type_name -> volley.v1.StageTimes
+	107, // 114: volley.v1.Job.task_warnings:type_name -> volley.v1.TaskWarning
+	68,  // 115: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	67,  // 116: volley.v1.Job.cost:type_name -> volley.v1.Money
+	108, // 117: volley.v1.Job.bill:type_name -> volley.v1.JobBill
+	66,  // 118: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	109, // 119: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	89,  // 120: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	64,  // 121: volley.v1.Job.successor:type_name -> volley.v1.Successor
+	110, // 122: volley.v1.Job.waits:type_name -> volley.v1.Wait
+	111, // 123: volley.v1.Job.silence:type_name -> volley.v1.Silence
+	95,  // 124: volley.v1.Job.warnings:type_name -> volley.v1.Finding
+	12,  // 125: volley.v1.Job.array_indexes:type_name -> volley.v1.IndexRange
+	71,  // 126: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	95,  // 127: volley.v1.Attempt.warnings:type_name -> volley.v1.Finding
+	0,   // 128: volley.v1.Child.state:type_name -> volley.v1.JobState
+	70,  // 129: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	112, // 130: volley.v1.Child.files:type_name -> volley.v1.OutputFile
+	113, // 131: volley.v1.Child.score_group:type_name -> volley.v1.ScoreGroup
+	114, // 132: volley.v1.Child.score_step:type_name -> volley.v1.ScoreStep
+	74,  // 133: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	73,  // 134: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	115, // 135: volley.v1.Child.stopped:type_name -> volley.v1.EarlyStop
+	116, // 136: volley.v1.Child.part_rows:type_name -> volley.v1.PartRows
+	10,  // 137: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	92,  // 138: volley.v1.RunLink.attempt_of:type_name -> volley.v1.Firing
+	139, // [139:139] is the sub-list for method output_type
+	139, // [139:139] is the sub-list for method input_type
+	139, // [139:139] is the sub-list for extension type_name
+	139, // [139:139] is the sub-list for extension extendee
+	0,   // [0:139] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }

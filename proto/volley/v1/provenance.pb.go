@@ -151,8 +151,12 @@ type Provenance struct {
 	// The key `submit.start`, for clients that rerun the job in a .volley. An older
 	// program may skip it: then the job waits for a command that runs tasks.
 	StartsAtSubmit bool `protobuf:"varint,1161,opt,name=starts_at_submit,json=startsAtSubmit,proto3" json:"starts_at_submit,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// A result is known by what ran. The trials of a sweep are compared by their
+	// filled-in commands with those of all jobs of the project, a search begins with
+	// those that lie in its space, and Python files are compared without comments.
+	ByContent     bool `protobuf:"varint,1230,opt,name=by_content,json=byContent,proto3" json:"by_content,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Provenance) Reset() {
@@ -363,6 +367,13 @@ func (x *Provenance) GetJobFile() string {
 func (x *Provenance) GetStartsAtSubmit() bool {
 	if x != nil {
 		return x.StartsAtSubmit
+	}
+	return false
+}
+
+func (x *Provenance) GetByContent() bool {
+	if x != nil {
+		return x.ByContent
 	}
 	return false
 }
@@ -711,7 +722,7 @@ var File_volley_v1_provenance_proto protoreflect.FileDescriptor
 
 const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\n" +
-	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/reads.proto\"\xdc\b\n" +
+	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/reads.proto\"\x82\t\n" +
 	"\n" +
 	"Provenance\x12\x1e\n" +
 	"\aproject\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\aproject\x12\x1c\n" +
@@ -745,7 +756,9 @@ const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\x06caller\x18\xcd\b \x01(\x0e2\x14.volley.v1.JobCallerR\x06caller\x12-\n" +
 	"\x12named_after_script\x18\x92\t \x01(\bR\x10namedAfterScript\x12\x1a\n" +
 	"\bjob_file\x18\x88\t \x01(\tR\ajobFile\x12)\n" +
-	"\x10starts_at_submit\x18\x89\t \x01(\bR\x0estartsAtSubmit\"9\n" +
+	"\x10starts_at_submit\x18\x89\t \x01(\bR\x0estartsAtSubmit\x12$\n" +
+	"\n" +
+	"by_content\x18\xce\t \x01(\bB\x04\x80\xd3\x18\vR\tbyContent\"9\n" +
 	"\vVersionPart\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\"\xc0\x03\n" +
