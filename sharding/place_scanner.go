@@ -44,6 +44,8 @@ func PlaceUseOf(spec *volleyv1.JobSpec) *volleyv1.PlaceUse {
 		_, _ = scan.Write([]byte(t)) // never fails
 		scan.AddTo(use)
 	}
+	use.Params = false // these two are no part of a Place: see ReadsOfPrograms
+	use.JobName = false
 	isCountOfTasks := spec.GetSpace().GetArray() > 0 && len(spec.GetArrayIndexes()) == 0 && spec.GetBatchScript() == nil
 	if isCountOfTasks && !use.GetIndex() {
 		// Tasks of an array differ only in their index. If nothing known reads
@@ -72,9 +74,9 @@ func HasManyRecords(shard *volleyv1.Shard) bool {
 }
 
 // PlaceScanner searches a source file or binary for the variables that hold a
-// task's Place. Write the file to it, then call AddTo.
+// task's Place, its parameters and the name of its job. Write the file to it, then call AddTo.
 type PlaceScanner struct {
-	index, size bool
+	index, size, params, jobName bool
 	// binary says that the file has a NUL byte. Other text may directly follow
 	// a name then.
 	binary bool
@@ -87,7 +89,7 @@ type PlaceScanner struct {
 var placePrefixes = []string{"VOLLEY_", "AWS_BATCH_JOB_ARRAY_"}
 
 // longestPlaceName bounds the length of tail.
-const longestPlaceName = len("AWS_BATCH_JOB_ARRAY_INDEX") + 1
+const longestPlaceName = len("AWS_BATCH_JOB_ARRAY_JOB_NAME") + 1
 
 // Write never fails.
 func (s *PlaceScanner) Write(p []byte) (int, error) {
@@ -112,7 +114,7 @@ func (s *PlaceScanner) scan(b []byte, last bool) {
 			for n < len(name) && isNameByte(name[n]) {
 				n++
 			}
-			if n < len(name) || last || n > len("INDEX") {
+			if n < len(name) || last || n > len("JOB_NAME") {
 				s.recordName(string(name[:n]))
 			}
 			rest = name // in a binary the next name may follow directly
@@ -125,6 +127,8 @@ func (s *PlaceScanner) recordName(name string) {
 	composed := name == "" || s.binary && (name[0] < 'A' || name[0] > 'Z') // built at run time: "VOLLEY_" + name
 	s.index = s.index || composed || is("INDEX")
 	s.size = s.size || composed || is("SIZE")
+	s.params = s.params || composed || strings.HasPrefix(name, "PARAM")
+	s.jobName = s.jobName || is("JOB_NAME")
 }
 
 func isNameByte(c byte) bool {
@@ -136,6 +140,8 @@ func (s *PlaceScanner) AddTo(use *volleyv1.PlaceUse) {
 	s.scan(s.tail, true)
 	use.Index = use.GetIndex() || s.index
 	use.Size = use.GetSize() || s.size
+	use.Params = use.GetParams() || s.params
+	use.JobName = use.GetJobName() || s.jobName
 }
 
 // DescribePlaceUse formats use as placeholders: "{index} and {size}".

@@ -46,12 +46,13 @@ func TestPlaceScanner(t *testing.T) {
 	for text, want := range map[string]*volleyv1.PlaceUse{
 		strings.Repeat("x", 100) + "VOLLEY_INDEX":                {Index: true},
 		`os.getenv("AWS_BATCH_JOB_ARRAY_SIZE")`:                  {Size: true},
-		"VOLLEY_INDEXES VOLLEY_SIZED VOLLEY_PARAMS":              {},
-		"f\"VOLLEY_{name}\"":                                     {Index: true, Size: true},
+		"VOLLEY_INDEXES VOLLEY_SIZED VOLLEY_PARAMS":              {Params: true},
+		"$VOLLEY_JOB_NAME $VOLLEY_JOB_ID":                        {JobName: true},
+		"f\"VOLLEY_{name}\"":                                     {Index: true, Size: true, Params: true},
 		"\x7fELF\x00\x00 no such jobVOLLEY_INDEXbad file":        {Index: true}, // Go and Rust put no end behind a text
-		"\x7fELF\x00\x00VOLLEY_PARAMSVOLLEY_SIZE":                {Size: true},
+		"\x7fELF\x00\x00VOLLEY_PARAMSVOLLEY_SIZE":                {Size: true, Params: true},
 		"\x7fELF\x00\x00VOLLEY_INDEX" + strings.Repeat("x", 100): {Index: true},
-		"\x7fELF\x00\x00VOLLEY_no such file":                     {Index: true, Size: true},
+		"\x7fELF\x00\x00VOLLEY_no such file":                     {Index: true, Size: true, Params: true},
 		"":                                                       {},
 	} {
 		for size := 1; size <= len(text)+1; size++ {

@@ -132,7 +132,11 @@ func parseDrawnValue(a *axis, written []byte) Value {
 			if a.multiple > 0 && a.multiple == math.Trunc(a.multiple) { // as nearestMultiple
 				return FloatValue(f).Canonical()
 			}
-			return FloatValue(f)
+			v := FloatValue(f)
+			if v.String() != string(written) { // an earlier trial may have had 1e-3
+				v.str = string(written)
+			}
+			return v
 		}
 	default:
 		if n, err := strconv.ParseInt(string(written), 10, 64); err == nil {

@@ -135,7 +135,7 @@ func newSearch(d protoreflect.MessageDescriptor, of programs) (s search) {
 		}
 		f.newest = f.format
 		f.isInputs = d == jobDescriptor() && r.name == "inputs"
-		if inner := f.field.Message(); inner != nil && inner != jobDescriptor() {
+		if inner := f.field.Message(); inner != nil && inner != jobDescriptor() && inner != d { // Sweep.as_written is a Sweep
 			f.inner = newSearch(inner, of)
 		}
 		if len(f.inner) > 0 {

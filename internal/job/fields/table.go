@@ -446,6 +446,7 @@ var table = []message{
 		{"of_record", 9, nobody, 0, ""},
 		{"bundle", 9, nobody, 0, ""},
 		{"prefers_node_folder", 9, nobody, 0, ""},
+		{"code_digest", 11, nobody, 0, ""},
 	}},
 	{"JobInputs", []row{
 		{"sources", 8, nobody, 0, ""},
@@ -571,6 +572,7 @@ var table = []message{
 		{"size", 6, nobody, 0, ""},
 		{"first", 6, nobody, 0, ""},
 		{"params", 6, nobody, 0, ""},
+		{"job_name", 6, nobody, 0, ""},
 	}},
 	{"Container", []row{
 		{"image", 7, nobody, public | identity | planned, ""}, // ListImages shows the same of every image on a node
@@ -728,6 +730,7 @@ var table = []message{
 		{"copied", 8, nobody, 0, ""},
 		{"changed_entry", 8, nobody, 0, ""},
 		{"digest_with_litter", 6, nobody, 0, ""},
+		{"code_digest", 11, nobody, 0, ""},
 		{"indirect", 6, nobody, 0, ""},
 	}},
 	{"Upstream", []row{

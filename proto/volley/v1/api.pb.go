@@ -903,12 +903,11 @@ type PlanJobResponse struct {
 	ChangedPaths []string `protobuf:"bytes,1110,rep,name=changed_paths,json=changedPaths,proto3" json:"changed_paths,omitempty"`
 	// Some tasks run again only for added outputs, from their last checkpoints.
 	ResumesForOutputs bool `protobuf:"varint,1111,opt,name=resumes_for_outputs,json=resumesForOutputs,proto3" json:"resumes_for_outputs,omitempty"`
-	// The run time of the finished tasks that an edit repeats, in milliseconds. Of a
-	// map whose records are reused one by one, it is their share of their job's.
-	// 0: there are none, or the coordinator is older.
-	RepeatedMs int64 `protobuf:"varint,1230,opt,name=repeated_ms,json=repeatedMs,proto3" json:"repeated_ms,omitempty"`
-	// Accepting the edit would keep results of those tasks.
-	CanAccept     bool `protobuf:"varint,1231,opt,name=can_accept,json=canAccept,proto3" json:"can_accept,omitempty"`
+	// Unset: an edit repeats no finished work, or the coordinator is older.
+	Repeated *RepeatedWork `protobuf:"bytes,1230,opt,name=repeated,proto3" json:"repeated,omitempty"`
+	// The sweep that the job would have, if it begins with trials of earlier jobs.
+	// The indexes of `run_reasons` are those of its points.
+	Sweep         *Sweep `protobuf:"bytes,1231,opt,name=sweep,proto3" json:"sweep,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1160,14 +1159,79 @@ func (x *PlanJobResponse) GetResumesForOutputs() bool {
 	return false
 }
 
-func (x *PlanJobResponse) GetRepeatedMs() int64 {
+func (x *PlanJobResponse) GetRepeated() *RepeatedWork {
 	if x != nil {
-		return x.RepeatedMs
+		return x.Repeated
+	}
+	return nil
+}
+
+func (x *PlanJobResponse) GetSweep() *Sweep {
+	if x != nil {
+		return x.Sweep
+	}
+	return nil
+}
+
+// RepeatedWork is finished work that a job does again.
+type RepeatedWork struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the unit of the plan: tasks, records or steps.
+	Count uint64 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	// Its run time, summed over the tasks. For a part of a job's work, it may be
+	// that part's share of the job's time.
+	TaskMs int64 `protobuf:"varint,2,opt,name=task_ms,json=taskMs,proto3" json:"task_ms,omitempty"`
+	// Provenance.accept would keep it.
+	CanAccept     bool `protobuf:"varint,3,opt,name=can_accept,json=canAccept,proto3" json:"can_accept,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RepeatedWork) Reset() {
+	*x = RepeatedWork{}
+	mi := &file_volley_v1_api_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RepeatedWork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RepeatedWork) ProtoMessage() {}
+
+func (x *RepeatedWork) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RepeatedWork.ProtoReflect.Descriptor instead.
+func (*RepeatedWork) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *RepeatedWork) GetCount() uint64 {
+	if x != nil {
+		return x.Count
 	}
 	return 0
 }
 
-func (x *PlanJobResponse) GetCanAccept() bool {
+func (x *RepeatedWork) GetTaskMs() int64 {
+	if x != nil {
+		return x.TaskMs
+	}
+	return 0
+}
+
+func (x *RepeatedWork) GetCanAccept() bool {
 	if x != nil {
 		return x.CanAccept
 	}
@@ -1187,7 +1251,7 @@ type DeferredPlan struct {
 
 func (x *DeferredPlan) Reset() {
 	*x = DeferredPlan{}
-	mi := &file_volley_v1_api_proto_msgTypes[4]
+	mi := &file_volley_v1_api_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1199,7 +1263,7 @@ func (x *DeferredPlan) String() string {
 func (*DeferredPlan) ProtoMessage() {}
 
 func (x *DeferredPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[4]
+	mi := &file_volley_v1_api_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1212,7 +1276,7 @@ func (x *DeferredPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeferredPlan.ProtoReflect.Descriptor instead.
 func (*DeferredPlan) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *DeferredPlan) GetDependsOn() []*Dependency {
@@ -1242,7 +1306,7 @@ type RunReason struct {
 
 func (x *RunReason) Reset() {
 	*x = RunReason{}
-	mi := &file_volley_v1_api_proto_msgTypes[5]
+	mi := &file_volley_v1_api_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1254,7 +1318,7 @@ func (x *RunReason) String() string {
 func (*RunReason) ProtoMessage() {}
 
 func (x *RunReason) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[5]
+	mi := &file_volley_v1_api_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1267,7 +1331,7 @@ func (x *RunReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunReason.ProtoReflect.Descriptor instead.
 func (*RunReason) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RunReason) GetFirst() uint64 {
@@ -1309,7 +1373,7 @@ type RecordPlan struct {
 
 func (x *RecordPlan) Reset() {
 	*x = RecordPlan{}
-	mi := &file_volley_v1_api_proto_msgTypes[6]
+	mi := &file_volley_v1_api_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1321,7 +1385,7 @@ func (x *RecordPlan) String() string {
 func (*RecordPlan) ProtoMessage() {}
 
 func (x *RecordPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[6]
+	mi := &file_volley_v1_api_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1334,7 +1398,7 @@ func (x *RecordPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordPlan.ProtoReflect.Descriptor instead.
 func (*RecordPlan) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RecordPlan) GetTotal() uint64 {
@@ -1412,7 +1476,7 @@ type DescribeJobsRequest struct {
 
 func (x *DescribeJobsRequest) Reset() {
 	*x = DescribeJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[7]
+	mi := &file_volley_v1_api_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1424,7 +1488,7 @@ func (x *DescribeJobsRequest) String() string {
 func (*DescribeJobsRequest) ProtoMessage() {}
 
 func (x *DescribeJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[7]
+	mi := &file_volley_v1_api_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1437,7 +1501,7 @@ func (x *DescribeJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeJobsRequest.ProtoReflect.Descriptor instead.
 func (*DescribeJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DescribeJobsRequest) GetJobIds() []string {
@@ -1503,7 +1567,7 @@ type DescribeJobsResponse struct {
 
 func (x *DescribeJobsResponse) Reset() {
 	*x = DescribeJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[8]
+	mi := &file_volley_v1_api_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1515,7 +1579,7 @@ func (x *DescribeJobsResponse) String() string {
 func (*DescribeJobsResponse) ProtoMessage() {}
 
 func (x *DescribeJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[8]
+	mi := &file_volley_v1_api_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1528,7 +1592,7 @@ func (x *DescribeJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeJobsResponse.ProtoReflect.Descriptor instead.
 func (*DescribeJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{8}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DescribeJobsResponse) GetJobs() []*JobDetail {
@@ -1578,7 +1642,7 @@ type JobDetail struct {
 
 func (x *JobDetail) Reset() {
 	*x = JobDetail{}
-	mi := &file_volley_v1_api_proto_msgTypes[9]
+	mi := &file_volley_v1_api_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1590,7 +1654,7 @@ func (x *JobDetail) String() string {
 func (*JobDetail) ProtoMessage() {}
 
 func (x *JobDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[9]
+	mi := &file_volley_v1_api_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1603,7 +1667,7 @@ func (x *JobDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobDetail.ProtoReflect.Descriptor instead.
 func (*JobDetail) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *JobDetail) GetJob() *Job {
@@ -1686,7 +1750,7 @@ type ReusedTasks struct {
 
 func (x *ReusedTasks) Reset() {
 	*x = ReusedTasks{}
-	mi := &file_volley_v1_api_proto_msgTypes[10]
+	mi := &file_volley_v1_api_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1698,7 +1762,7 @@ func (x *ReusedTasks) String() string {
 func (*ReusedTasks) ProtoMessage() {}
 
 func (x *ReusedTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[10]
+	mi := &file_volley_v1_api_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1711,7 +1775,7 @@ func (x *ReusedTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReusedTasks.ProtoReflect.Descriptor instead.
 func (*ReusedTasks) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ReusedTasks) GetFirst() uint64 {
@@ -1764,7 +1828,7 @@ type SpotAdvice struct {
 
 func (x *SpotAdvice) Reset() {
 	*x = SpotAdvice{}
-	mi := &file_volley_v1_api_proto_msgTypes[11]
+	mi := &file_volley_v1_api_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1776,7 +1840,7 @@ func (x *SpotAdvice) String() string {
 func (*SpotAdvice) ProtoMessage() {}
 
 func (x *SpotAdvice) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[11]
+	mi := &file_volley_v1_api_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1789,7 +1853,7 @@ func (x *SpotAdvice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpotAdvice.ProtoReflect.Descriptor instead.
 func (*SpotAdvice) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SpotAdvice) GetTakenPerHour() float64 {
@@ -1888,7 +1952,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[12]
+	mi := &file_volley_v1_api_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1900,7 +1964,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[12]
+	mi := &file_volley_v1_api_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1913,7 +1977,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListJobsRequest) GetStates() []JobState {
@@ -2067,7 +2131,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[13]
+	mi := &file_volley_v1_api_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2079,7 +2143,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[13]
+	mi := &file_volley_v1_api_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2092,7 +2156,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListJobsResponse) GetJobs() []*Job {
@@ -2121,7 +2185,7 @@ type ListChildrenRequest struct {
 
 func (x *ListChildrenRequest) Reset() {
 	*x = ListChildrenRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[14]
+	mi := &file_volley_v1_api_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2133,7 +2197,7 @@ func (x *ListChildrenRequest) String() string {
 func (*ListChildrenRequest) ProtoMessage() {}
 
 func (x *ListChildrenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[14]
+	mi := &file_volley_v1_api_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2146,7 +2210,7 @@ func (x *ListChildrenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChildrenRequest.ProtoReflect.Descriptor instead.
 func (*ListChildrenRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListChildrenRequest) GetJobId() string {
@@ -2187,7 +2251,7 @@ type ListChildrenResponse struct {
 
 func (x *ListChildrenResponse) Reset() {
 	*x = ListChildrenResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[15]
+	mi := &file_volley_v1_api_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2199,7 +2263,7 @@ func (x *ListChildrenResponse) String() string {
 func (*ListChildrenResponse) ProtoMessage() {}
 
 func (x *ListChildrenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[15]
+	mi := &file_volley_v1_api_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2212,7 +2276,7 @@ func (x *ListChildrenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChildrenResponse.ProtoReflect.Descriptor instead.
 func (*ListChildrenResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListChildrenResponse) GetChildren() []*Child {
@@ -2240,7 +2304,7 @@ type WatchJobRequest struct {
 
 func (x *WatchJobRequest) Reset() {
 	*x = WatchJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[16]
+	mi := &file_volley_v1_api_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2252,7 +2316,7 @@ func (x *WatchJobRequest) String() string {
 func (*WatchJobRequest) ProtoMessage() {}
 
 func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[16]
+	mi := &file_volley_v1_api_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2265,7 +2329,7 @@ func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobRequest.ProtoReflect.Descriptor instead.
 func (*WatchJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WatchJobRequest) GetJobId() string {
@@ -2291,7 +2355,7 @@ type WatchJobResponse struct {
 
 func (x *WatchJobResponse) Reset() {
 	*x = WatchJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[17]
+	mi := &file_volley_v1_api_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2303,7 +2367,7 @@ func (x *WatchJobResponse) String() string {
 func (*WatchJobResponse) ProtoMessage() {}
 
 func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[17]
+	mi := &file_volley_v1_api_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2316,7 +2380,7 @@ func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobResponse.ProtoReflect.Descriptor instead.
 func (*WatchJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WatchJobResponse) GetJob() *Job {
@@ -2337,7 +2401,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[18]
+	mi := &file_volley_v1_api_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2349,7 +2413,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[18]
+	mi := &file_volley_v1_api_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2362,7 +2426,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CancelJobRequest) GetJobId() string {
@@ -2387,7 +2451,7 @@ type CancelJobResponse struct {
 
 func (x *CancelJobResponse) Reset() {
 	*x = CancelJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[19]
+	mi := &file_volley_v1_api_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2399,7 +2463,7 @@ func (x *CancelJobResponse) String() string {
 func (*CancelJobResponse) ProtoMessage() {}
 
 func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[19]
+	mi := &file_volley_v1_api_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2412,7 +2476,7 @@ func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{20}
 }
 
 type TerminateJobRequest struct {
@@ -2425,7 +2489,7 @@ type TerminateJobRequest struct {
 
 func (x *TerminateJobRequest) Reset() {
 	*x = TerminateJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[20]
+	mi := &file_volley_v1_api_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2437,7 +2501,7 @@ func (x *TerminateJobRequest) String() string {
 func (*TerminateJobRequest) ProtoMessage() {}
 
 func (x *TerminateJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[20]
+	mi := &file_volley_v1_api_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2450,7 +2514,7 @@ func (x *TerminateJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminateJobRequest.ProtoReflect.Descriptor instead.
 func (*TerminateJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TerminateJobRequest) GetJobId() string {
@@ -2475,7 +2539,7 @@ type TerminateJobResponse struct {
 
 func (x *TerminateJobResponse) Reset() {
 	*x = TerminateJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[21]
+	mi := &file_volley_v1_api_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2487,7 +2551,7 @@ func (x *TerminateJobResponse) String() string {
 func (*TerminateJobResponse) ProtoMessage() {}
 
 func (x *TerminateJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[21]
+	mi := &file_volley_v1_api_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2500,7 +2564,7 @@ func (x *TerminateJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminateJobResponse.ProtoReflect.Descriptor instead.
 func (*TerminateJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{22}
 }
 
 // UpdateJobRequest changes the fields that are set, all of them or none.
@@ -2524,7 +2588,7 @@ type UpdateJobRequest struct {
 
 func (x *UpdateJobRequest) Reset() {
 	*x = UpdateJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[22]
+	mi := &file_volley_v1_api_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2536,7 +2600,7 @@ func (x *UpdateJobRequest) String() string {
 func (*UpdateJobRequest) ProtoMessage() {}
 
 func (x *UpdateJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[22]
+	mi := &file_volley_v1_api_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2549,7 +2613,7 @@ func (x *UpdateJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateJobRequest.ProtoReflect.Descriptor instead.
 func (*UpdateJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *UpdateJobRequest) GetJobId() string {
@@ -2602,7 +2666,7 @@ type UpdateJobResponse struct {
 
 func (x *UpdateJobResponse) Reset() {
 	*x = UpdateJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[23]
+	mi := &file_volley_v1_api_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2614,7 +2678,7 @@ func (x *UpdateJobResponse) String() string {
 func (*UpdateJobResponse) ProtoMessage() {}
 
 func (x *UpdateJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[23]
+	mi := &file_volley_v1_api_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2627,7 +2691,7 @@ func (x *UpdateJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateJobResponse.ProtoReflect.Descriptor instead.
 func (*UpdateJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{24}
 }
 
 type RerunJobRequest struct {
@@ -2652,7 +2716,7 @@ type RerunJobRequest struct {
 
 func (x *RerunJobRequest) Reset() {
 	*x = RerunJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[24]
+	mi := &file_volley_v1_api_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2664,7 +2728,7 @@ func (x *RerunJobRequest) String() string {
 func (*RerunJobRequest) ProtoMessage() {}
 
 func (x *RerunJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[24]
+	mi := &file_volley_v1_api_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2677,7 +2741,7 @@ func (x *RerunJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunJobRequest.ProtoReflect.Descriptor instead.
 func (*RerunJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RerunJobRequest) GetJobId() string {
@@ -2745,7 +2809,7 @@ type RerunJobResponse struct {
 
 func (x *RerunJobResponse) Reset() {
 	*x = RerunJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[25]
+	mi := &file_volley_v1_api_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2757,7 +2821,7 @@ func (x *RerunJobResponse) String() string {
 func (*RerunJobResponse) ProtoMessage() {}
 
 func (x *RerunJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[25]
+	mi := &file_volley_v1_api_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2770,7 +2834,7 @@ func (x *RerunJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunJobResponse.ProtoReflect.Descriptor instead.
 func (*RerunJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RerunJobResponse) GetChildren() uint64 {
@@ -2811,7 +2875,7 @@ type DeleteJobsRequest struct {
 
 func (x *DeleteJobsRequest) Reset() {
 	*x = DeleteJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[26]
+	mi := &file_volley_v1_api_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2823,7 +2887,7 @@ func (x *DeleteJobsRequest) String() string {
 func (*DeleteJobsRequest) ProtoMessage() {}
 
 func (x *DeleteJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[26]
+	mi := &file_volley_v1_api_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2836,7 +2900,7 @@ func (x *DeleteJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJobsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeleteJobsRequest) GetJobIds() []string {
@@ -2854,7 +2918,7 @@ type DeleteJobsResponse struct {
 
 func (x *DeleteJobsResponse) Reset() {
 	*x = DeleteJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[27]
+	mi := &file_volley_v1_api_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2866,7 +2930,7 @@ func (x *DeleteJobsResponse) String() string {
 func (*DeleteJobsResponse) ProtoMessage() {}
 
 func (x *DeleteJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[27]
+	mi := &file_volley_v1_api_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2879,7 +2943,7 @@ func (x *DeleteJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJobsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{28}
 }
 
 type ReadLogsRequest struct {
@@ -2913,7 +2977,7 @@ type ReadLogsRequest struct {
 
 func (x *ReadLogsRequest) Reset() {
 	*x = ReadLogsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[28]
+	mi := &file_volley_v1_api_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2925,7 +2989,7 @@ func (x *ReadLogsRequest) String() string {
 func (*ReadLogsRequest) ProtoMessage() {}
 
 func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[28]
+	mi := &file_volley_v1_api_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2938,7 +3002,7 @@ func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReadLogsRequest) GetJobId() string {
@@ -3021,7 +3085,7 @@ type LogQuery struct {
 
 func (x *LogQuery) Reset() {
 	*x = LogQuery{}
-	mi := &file_volley_v1_api_proto_msgTypes[29]
+	mi := &file_volley_v1_api_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3033,7 +3097,7 @@ func (x *LogQuery) String() string {
 func (*LogQuery) ProtoMessage() {}
 
 func (x *LogQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[29]
+	mi := &file_volley_v1_api_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3046,7 +3110,7 @@ func (x *LogQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogQuery.ProtoReflect.Descriptor instead.
 func (*LogQuery) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LogQuery) GetStream() LogStream {
@@ -3099,7 +3163,7 @@ type LogExcerpt struct {
 
 func (x *LogExcerpt) Reset() {
 	*x = LogExcerpt{}
-	mi := &file_volley_v1_api_proto_msgTypes[30]
+	mi := &file_volley_v1_api_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3111,7 +3175,7 @@ func (x *LogExcerpt) String() string {
 func (*LogExcerpt) ProtoMessage() {}
 
 func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[30]
+	mi := &file_volley_v1_api_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3124,7 +3188,7 @@ func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogExcerpt.ProtoReflect.Descriptor instead.
 func (*LogExcerpt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LogExcerpt) GetData() []byte {
@@ -3181,7 +3245,7 @@ type LogTime struct {
 
 func (x *LogTime) Reset() {
 	*x = LogTime{}
-	mi := &file_volley_v1_api_proto_msgTypes[31]
+	mi := &file_volley_v1_api_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3193,7 +3257,7 @@ func (x *LogTime) String() string {
 func (*LogTime) ProtoMessage() {}
 
 func (x *LogTime) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[31]
+	mi := &file_volley_v1_api_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3206,7 +3270,7 @@ func (x *LogTime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogTime.ProtoReflect.Descriptor instead.
 func (*LogTime) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LogTime) GetSize() int64 {
@@ -3234,7 +3298,7 @@ type LogSizes struct {
 
 func (x *LogSizes) Reset() {
 	*x = LogSizes{}
-	mi := &file_volley_v1_api_proto_msgTypes[32]
+	mi := &file_volley_v1_api_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3246,7 +3310,7 @@ func (x *LogSizes) String() string {
 func (*LogSizes) ProtoMessage() {}
 
 func (x *LogSizes) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[32]
+	mi := &file_volley_v1_api_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3259,7 +3323,7 @@ func (x *LogSizes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogSizes.ProtoReflect.Descriptor instead.
 func (*LogSizes) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LogSizes) GetStdout() int64 {
@@ -3290,7 +3354,7 @@ type LogPosition struct {
 
 func (x *LogPosition) Reset() {
 	*x = LogPosition{}
-	mi := &file_volley_v1_api_proto_msgTypes[33]
+	mi := &file_volley_v1_api_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3302,7 +3366,7 @@ func (x *LogPosition) String() string {
 func (*LogPosition) ProtoMessage() {}
 
 func (x *LogPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[33]
+	mi := &file_volley_v1_api_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3315,7 +3379,7 @@ func (x *LogPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPosition.ProtoReflect.Descriptor instead.
 func (*LogPosition) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LogPosition) GetStream() LogStream {
@@ -3367,7 +3431,7 @@ type ReadLogsResponse struct {
 
 func (x *ReadLogsResponse) Reset() {
 	*x = ReadLogsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[34]
+	mi := &file_volley_v1_api_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3379,7 +3443,7 @@ func (x *ReadLogsResponse) String() string {
 func (*ReadLogsResponse) ProtoMessage() {}
 
 func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[34]
+	mi := &file_volley_v1_api_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3392,7 +3456,7 @@ func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReadLogsResponse) GetStream() LogStream {
@@ -3465,7 +3529,7 @@ type ReadJobLogsRequest struct {
 
 func (x *ReadJobLogsRequest) Reset() {
 	*x = ReadJobLogsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[35]
+	mi := &file_volley_v1_api_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3477,7 +3541,7 @@ func (x *ReadJobLogsRequest) String() string {
 func (*ReadJobLogsRequest) ProtoMessage() {}
 
 func (x *ReadJobLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[35]
+	mi := &file_volley_v1_api_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3490,7 +3554,7 @@ func (x *ReadJobLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadJobLogsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ReadJobLogsRequest) GetJobId() string {
@@ -3565,7 +3629,7 @@ type ReadJobLogsResponse struct {
 
 func (x *ReadJobLogsResponse) Reset() {
 	*x = ReadJobLogsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[36]
+	mi := &file_volley_v1_api_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3577,7 +3641,7 @@ func (x *ReadJobLogsResponse) String() string {
 func (*ReadJobLogsResponse) ProtoMessage() {}
 
 func (x *ReadJobLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[36]
+	mi := &file_volley_v1_api_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3590,7 +3654,7 @@ func (x *ReadJobLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadJobLogsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ReadJobLogsResponse) GetLogs() []*TaskLog {
@@ -3618,7 +3682,7 @@ type TaskLog struct {
 
 func (x *TaskLog) Reset() {
 	*x = TaskLog{}
-	mi := &file_volley_v1_api_proto_msgTypes[37]
+	mi := &file_volley_v1_api_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3630,7 +3694,7 @@ func (x *TaskLog) String() string {
 func (*TaskLog) ProtoMessage() {}
 
 func (x *TaskLog) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[37]
+	mi := &file_volley_v1_api_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3643,7 +3707,7 @@ func (x *TaskLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLog.ProtoReflect.Descriptor instead.
 func (*TaskLog) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *TaskLog) GetIndex() uint64 {
@@ -3733,7 +3797,7 @@ type ListResultsRequest struct {
 
 func (x *ListResultsRequest) Reset() {
 	*x = ListResultsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[38]
+	mi := &file_volley_v1_api_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3745,7 +3809,7 @@ func (x *ListResultsRequest) String() string {
 func (*ListResultsRequest) ProtoMessage() {}
 
 func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[38]
+	mi := &file_volley_v1_api_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3758,7 +3822,7 @@ func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsRequest.ProtoReflect.Descriptor instead.
 func (*ListResultsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListResultsRequest) GetJobId() string {
@@ -3867,7 +3931,7 @@ type ListResultsResponse struct {
 
 func (x *ListResultsResponse) Reset() {
 	*x = ListResultsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[39]
+	mi := &file_volley_v1_api_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3879,7 +3943,7 @@ func (x *ListResultsResponse) String() string {
 func (*ListResultsResponse) ProtoMessage() {}
 
 func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[39]
+	mi := &file_volley_v1_api_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3892,7 +3956,7 @@ func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsResponse.ProtoReflect.Descriptor instead.
 func (*ListResultsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListResultsResponse) GetRows() []*Child {
@@ -3929,7 +3993,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3941,7 +4005,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3954,7 +4018,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ExplainJobRequest) GetJobId() string {
@@ -4029,7 +4093,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4041,7 +4105,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4054,7 +4118,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ExplainJobResponse) GetState() JobState {
@@ -4203,7 +4267,7 @@ type MachineWait struct {
 
 func (x *MachineWait) Reset() {
 	*x = MachineWait{}
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4215,7 +4279,7 @@ func (x *MachineWait) String() string {
 func (*MachineWait) ProtoMessage() {}
 
 func (x *MachineWait) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4228,7 +4292,7 @@ func (x *MachineWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineWait.ProtoReflect.Descriptor instead.
 func (*MachineWait) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *MachineWait) GetPool() string {
@@ -4271,7 +4335,7 @@ type RootCause struct {
 
 func (x *RootCause) Reset() {
 	*x = RootCause{}
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4283,7 +4347,7 @@ func (x *RootCause) String() string {
 func (*RootCause) ProtoMessage() {}
 
 func (x *RootCause) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4296,7 +4360,7 @@ func (x *RootCause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RootCause.ProtoReflect.Descriptor instead.
 func (*RootCause) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RootCause) GetJobId() string {
@@ -4348,7 +4412,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4360,7 +4424,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4373,7 +4437,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *FailureGroup) GetCount() uint64 {
@@ -4419,7 +4483,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4431,7 +4495,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4444,7 +4508,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
 }
 
 type ListNodesResponse struct {
@@ -4459,7 +4523,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4471,7 +4535,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4484,7 +4548,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -4561,7 +4625,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4573,7 +4637,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4586,7 +4650,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Node) GetId() string {
@@ -4821,7 +4885,7 @@ type DiskShortage struct {
 
 func (x *DiskShortage) Reset() {
 	*x = DiskShortage{}
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4833,7 +4897,7 @@ func (x *DiskShortage) String() string {
 func (*DiskShortage) ProtoMessage() {}
 
 func (x *DiskShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4846,7 +4910,7 @@ func (x *DiskShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskShortage.ProtoReflect.Descriptor instead.
 func (*DiskShortage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DiskShortage) GetPath() string {
@@ -4896,7 +4960,7 @@ type SpotPool struct {
 
 func (x *SpotPool) Reset() {
 	*x = SpotPool{}
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4908,7 +4972,7 @@ func (x *SpotPool) String() string {
 func (*SpotPool) ProtoMessage() {}
 
 func (x *SpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4921,7 +4985,7 @@ func (x *SpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpotPool.ProtoReflect.Descriptor instead.
 func (*SpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SpotPool) GetPool() string {
@@ -4976,7 +5040,7 @@ type ListDevicesRequest struct {
 
 func (x *ListDevicesRequest) Reset() {
 	*x = ListDevicesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4988,7 +5052,7 @@ func (x *ListDevicesRequest) String() string {
 func (*ListDevicesRequest) ProtoMessage() {}
 
 func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5001,7 +5065,7 @@ func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesRequest.ProtoReflect.Descriptor instead.
 func (*ListDevicesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ListDevicesRequest) GetNode() string {
@@ -5021,7 +5085,7 @@ type ListDevicesResponse struct {
 
 func (x *ListDevicesResponse) Reset() {
 	*x = ListDevicesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5033,7 +5097,7 @@ func (x *ListDevicesResponse) String() string {
 func (*ListDevicesResponse) ProtoMessage() {}
 
 func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5046,7 +5110,7 @@ func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesResponse.ProtoReflect.Descriptor instead.
 func (*ListDevicesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ListDevicesResponse) GetDevices() []*DeviceInfo {
@@ -5086,7 +5150,7 @@ type DeviceInfo struct {
 
 func (x *DeviceInfo) Reset() {
 	*x = DeviceInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5098,7 +5162,7 @@ func (x *DeviceInfo) String() string {
 func (*DeviceInfo) ProtoMessage() {}
 
 func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5111,7 +5175,7 @@ func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceInfo.ProtoReflect.Descriptor instead.
 func (*DeviceInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DeviceInfo) GetUuid() string {
@@ -5262,7 +5326,7 @@ type DeviceSample struct {
 
 func (x *DeviceSample) Reset() {
 	*x = DeviceSample{}
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5274,7 +5338,7 @@ func (x *DeviceSample) String() string {
 func (*DeviceSample) ProtoMessage() {}
 
 func (x *DeviceSample) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5287,7 +5351,7 @@ func (x *DeviceSample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceSample.ProtoReflect.Descriptor instead.
 func (*DeviceSample) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DeviceSample) GetAt() int64 {
@@ -5380,7 +5444,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5392,7 +5456,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5405,7 +5469,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ListTasksRequest) GetNode() string {
@@ -5433,7 +5497,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5445,7 +5509,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5458,7 +5522,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ListTasksResponse) GetTasks() []*RunningTask {
@@ -5515,7 +5579,7 @@ type RunningTask struct {
 
 func (x *RunningTask) Reset() {
 	*x = RunningTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5527,7 +5591,7 @@ func (x *RunningTask) String() string {
 func (*RunningTask) ProtoMessage() {}
 
 func (x *RunningTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5540,7 +5604,7 @@ func (x *RunningTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningTask.ProtoReflect.Descriptor instead.
 func (*RunningTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RunningTask) GetTask() string {
@@ -5684,7 +5748,7 @@ type DeviceTask struct {
 
 func (x *DeviceTask) Reset() {
 	*x = DeviceTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[57]
+	mi := &file_volley_v1_api_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5696,7 +5760,7 @@ func (x *DeviceTask) String() string {
 func (*DeviceTask) ProtoMessage() {}
 
 func (x *DeviceTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[57]
+	mi := &file_volley_v1_api_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5709,7 +5773,7 @@ func (x *DeviceTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceTask.ProtoReflect.Descriptor instead.
 func (*DeviceTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *DeviceTask) GetTask() string {
@@ -5776,7 +5840,7 @@ type NodeGossip struct {
 
 func (x *NodeGossip) Reset() {
 	*x = NodeGossip{}
-	mi := &file_volley_v1_api_proto_msgTypes[58]
+	mi := &file_volley_v1_api_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5788,7 +5852,7 @@ func (x *NodeGossip) String() string {
 func (*NodeGossip) ProtoMessage() {}
 
 func (x *NodeGossip) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[58]
+	mi := &file_volley_v1_api_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5801,7 +5865,7 @@ func (x *NodeGossip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeGossip.ProtoReflect.Descriptor instead.
 func (*NodeGossip) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{58}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *NodeGossip) GetState() GossipState {
@@ -5917,7 +5981,7 @@ type GetServerInfoRequest struct {
 
 func (x *GetServerInfoRequest) Reset() {
 	*x = GetServerInfoRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[59]
+	mi := &file_volley_v1_api_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5929,7 +5993,7 @@ func (x *GetServerInfoRequest) String() string {
 func (*GetServerInfoRequest) ProtoMessage() {}
 
 func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[59]
+	mi := &file_volley_v1_api_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5942,7 +6006,7 @@ func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetServerInfoRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{59}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{60}
 }
 
 type GetServerInfoResponse struct {
@@ -5987,7 +6051,7 @@ type GetServerInfoResponse struct {
 
 func (x *GetServerInfoResponse) Reset() {
 	*x = GetServerInfoResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[60]
+	mi := &file_volley_v1_api_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5999,7 +6063,7 @@ func (x *GetServerInfoResponse) String() string {
 func (*GetServerInfoResponse) ProtoMessage() {}
 
 func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[60]
+	mi := &file_volley_v1_api_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6012,7 +6076,7 @@ func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetServerInfoResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{60}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *GetServerInfoResponse) GetVersion() string {
@@ -6146,7 +6210,7 @@ type ProcessUsage struct {
 
 func (x *ProcessUsage) Reset() {
 	*x = ProcessUsage{}
-	mi := &file_volley_v1_api_proto_msgTypes[61]
+	mi := &file_volley_v1_api_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6158,7 +6222,7 @@ func (x *ProcessUsage) String() string {
 func (*ProcessUsage) ProtoMessage() {}
 
 func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[61]
+	mi := &file_volley_v1_api_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6171,7 +6235,7 @@ func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessUsage.ProtoReflect.Descriptor instead.
 func (*ProcessUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ProcessUsage) GetPid() int64 {
@@ -6234,7 +6298,7 @@ type JournalInfo struct {
 
 func (x *JournalInfo) Reset() {
 	*x = JournalInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[62]
+	mi := &file_volley_v1_api_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6246,7 +6310,7 @@ func (x *JournalInfo) String() string {
 func (*JournalInfo) ProtoMessage() {}
 
 func (x *JournalInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[62]
+	mi := &file_volley_v1_api_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6259,7 +6323,7 @@ func (x *JournalInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalInfo.ProtoReflect.Descriptor instead.
 func (*JournalInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{62}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *JournalInfo) GetBatches() uint64 {
@@ -6312,7 +6376,7 @@ type SharedPaths struct {
 
 func (x *SharedPaths) Reset() {
 	*x = SharedPaths{}
-	mi := &file_volley_v1_api_proto_msgTypes[63]
+	mi := &file_volley_v1_api_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6324,7 +6388,7 @@ func (x *SharedPaths) String() string {
 func (*SharedPaths) ProtoMessage() {}
 
 func (x *SharedPaths) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[63]
+	mi := &file_volley_v1_api_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6337,7 +6401,7 @@ func (x *SharedPaths) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedPaths.ProtoReflect.Descriptor instead.
 func (*SharedPaths) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{63}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SharedPaths) GetNodes() uint32 {
@@ -6375,7 +6439,7 @@ type FindMissingBlobsRequest struct {
 
 func (x *FindMissingBlobsRequest) Reset() {
 	*x = FindMissingBlobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[64]
+	mi := &file_volley_v1_api_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6387,7 +6451,7 @@ func (x *FindMissingBlobsRequest) String() string {
 func (*FindMissingBlobsRequest) ProtoMessage() {}
 
 func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[64]
+	mi := &file_volley_v1_api_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6400,7 +6464,7 @@ func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsRequest.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{64}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *FindMissingBlobsRequest) GetDigests() [][]byte {
@@ -6437,7 +6501,7 @@ type FindMissingBlobsResponse struct {
 
 func (x *FindMissingBlobsResponse) Reset() {
 	*x = FindMissingBlobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[65]
+	mi := &file_volley_v1_api_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6449,7 +6513,7 @@ func (x *FindMissingBlobsResponse) String() string {
 func (*FindMissingBlobsResponse) ProtoMessage() {}
 
 func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[65]
+	mi := &file_volley_v1_api_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6462,7 +6526,7 @@ func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsResponse.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{65}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *FindMissingBlobsResponse) GetDigests() [][]byte {
@@ -6497,7 +6561,7 @@ type PutBlobRequest struct {
 
 func (x *PutBlobRequest) Reset() {
 	*x = PutBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[66]
+	mi := &file_volley_v1_api_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6509,7 +6573,7 @@ func (x *PutBlobRequest) String() string {
 func (*PutBlobRequest) ProtoMessage() {}
 
 func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[66]
+	mi := &file_volley_v1_api_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6522,7 +6586,7 @@ func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobRequest.ProtoReflect.Descriptor instead.
 func (*PutBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{66}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *PutBlobRequest) GetDigest() []byte {
@@ -6561,7 +6625,7 @@ type PutBlobResponse struct {
 
 func (x *PutBlobResponse) Reset() {
 	*x = PutBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[67]
+	mi := &file_volley_v1_api_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6573,7 +6637,7 @@ func (x *PutBlobResponse) String() string {
 func (*PutBlobResponse) ProtoMessage() {}
 
 func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[67]
+	mi := &file_volley_v1_api_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6586,7 +6650,7 @@ func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobResponse.ProtoReflect.Descriptor instead.
 func (*PutBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{67}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{68}
 }
 
 type PutBlobsRequest struct {
@@ -6601,7 +6665,7 @@ type PutBlobsRequest struct {
 
 func (x *PutBlobsRequest) Reset() {
 	*x = PutBlobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[68]
+	mi := &file_volley_v1_api_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6613,7 +6677,7 @@ func (x *PutBlobsRequest) String() string {
 func (*PutBlobsRequest) ProtoMessage() {}
 
 func (x *PutBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[68]
+	mi := &file_volley_v1_api_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6626,7 +6690,7 @@ func (x *PutBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobsRequest.ProtoReflect.Descriptor instead.
 func (*PutBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{68}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *PutBlobsRequest) GetData() []byte {
@@ -6644,7 +6708,7 @@ type PutBlobsResponse struct {
 
 func (x *PutBlobsResponse) Reset() {
 	*x = PutBlobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[69]
+	mi := &file_volley_v1_api_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6656,7 +6720,7 @@ func (x *PutBlobsResponse) String() string {
 func (*PutBlobsResponse) ProtoMessage() {}
 
 func (x *PutBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[69]
+	mi := &file_volley_v1_api_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6669,7 +6733,7 @@ func (x *PutBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobsResponse.ProtoReflect.Descriptor instead.
 func (*PutBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{69}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{70}
 }
 
 type GetBlobRequest struct {
@@ -6683,7 +6747,7 @@ type GetBlobRequest struct {
 
 func (x *GetBlobRequest) Reset() {
 	*x = GetBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[70]
+	mi := &file_volley_v1_api_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6695,7 +6759,7 @@ func (x *GetBlobRequest) String() string {
 func (*GetBlobRequest) ProtoMessage() {}
 
 func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[70]
+	mi := &file_volley_v1_api_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6708,7 +6772,7 @@ func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobRequest.ProtoReflect.Descriptor instead.
 func (*GetBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{70}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *GetBlobRequest) GetDigest() []byte {
@@ -6736,7 +6800,7 @@ type GetBlobResponse struct {
 
 func (x *GetBlobResponse) Reset() {
 	*x = GetBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[71]
+	mi := &file_volley_v1_api_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6748,7 +6812,7 @@ func (x *GetBlobResponse) String() string {
 func (*GetBlobResponse) ProtoMessage() {}
 
 func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[71]
+	mi := &file_volley_v1_api_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6761,7 +6825,7 @@ func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobResponse.ProtoReflect.Descriptor instead.
 func (*GetBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{71}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *GetBlobResponse) GetData() []byte {
@@ -6788,7 +6852,7 @@ type GetBlobsRequest struct {
 
 func (x *GetBlobsRequest) Reset() {
 	*x = GetBlobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[72]
+	mi := &file_volley_v1_api_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6800,7 +6864,7 @@ func (x *GetBlobsRequest) String() string {
 func (*GetBlobsRequest) ProtoMessage() {}
 
 func (x *GetBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[72]
+	mi := &file_volley_v1_api_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6813,7 +6877,7 @@ func (x *GetBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobsRequest.ProtoReflect.Descriptor instead.
 func (*GetBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{72}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *GetBlobsRequest) GetDigests() [][]byte {
@@ -6832,7 +6896,7 @@ type GetBlobsResponse struct {
 
 func (x *GetBlobsResponse) Reset() {
 	*x = GetBlobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[73]
+	mi := &file_volley_v1_api_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6844,7 +6908,7 @@ func (x *GetBlobsResponse) String() string {
 func (*GetBlobsResponse) ProtoMessage() {}
 
 func (x *GetBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[73]
+	mi := &file_volley_v1_api_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6857,7 +6921,7 @@ func (x *GetBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobsResponse.ProtoReflect.Descriptor instead.
 func (*GetBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{73}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *GetBlobsResponse) GetBlobs() []*GetBlobsResponse_Blob {
@@ -6882,7 +6946,7 @@ type SummarizeTasksRequest struct {
 
 func (x *SummarizeTasksRequest) Reset() {
 	*x = SummarizeTasksRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[74]
+	mi := &file_volley_v1_api_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6894,7 +6958,7 @@ func (x *SummarizeTasksRequest) String() string {
 func (*SummarizeTasksRequest) ProtoMessage() {}
 
 func (x *SummarizeTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[74]
+	mi := &file_volley_v1_api_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6907,7 +6971,7 @@ func (x *SummarizeTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SummarizeTasksRequest.ProtoReflect.Descriptor instead.
 func (*SummarizeTasksRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{74}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *SummarizeTasksRequest) GetJobId() string {
@@ -6953,7 +7017,7 @@ type TaskPick struct {
 
 func (x *TaskPick) Reset() {
 	*x = TaskPick{}
-	mi := &file_volley_v1_api_proto_msgTypes[75]
+	mi := &file_volley_v1_api_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6965,7 +7029,7 @@ func (x *TaskPick) String() string {
 func (*TaskPick) ProtoMessage() {}
 
 func (x *TaskPick) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[75]
+	mi := &file_volley_v1_api_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6978,7 +7042,7 @@ func (x *TaskPick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskPick.ProtoReflect.Descriptor instead.
 func (*TaskPick) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{75}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *TaskPick) GetCategory() TaskCategory {
@@ -7021,7 +7085,7 @@ type SummarizeTasksResponse struct {
 
 func (x *SummarizeTasksResponse) Reset() {
 	*x = SummarizeTasksResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[76]
+	mi := &file_volley_v1_api_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7033,7 +7097,7 @@ func (x *SummarizeTasksResponse) String() string {
 func (*SummarizeTasksResponse) ProtoMessage() {}
 
 func (x *SummarizeTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[76]
+	mi := &file_volley_v1_api_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7046,7 +7110,7 @@ func (x *SummarizeTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SummarizeTasksResponse.ProtoReflect.Descriptor instead.
 func (*SummarizeTasksResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{76}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *SummarizeTasksResponse) GetRanges() []*TaskRange {
@@ -7074,7 +7138,7 @@ type TaskRange struct {
 
 func (x *TaskRange) Reset() {
 	*x = TaskRange{}
-	mi := &file_volley_v1_api_proto_msgTypes[77]
+	mi := &file_volley_v1_api_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7086,7 +7150,7 @@ func (x *TaskRange) String() string {
 func (*TaskRange) ProtoMessage() {}
 
 func (x *TaskRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[77]
+	mi := &file_volley_v1_api_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7099,7 +7163,7 @@ func (x *TaskRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRange.ProtoReflect.Descriptor instead.
 func (*TaskRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{77}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *TaskRange) GetFirstIndex() uint64 {
@@ -7127,7 +7191,7 @@ type PickedTasks struct {
 
 func (x *PickedTasks) Reset() {
 	*x = PickedTasks{}
-	mi := &file_volley_v1_api_proto_msgTypes[78]
+	mi := &file_volley_v1_api_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7139,7 +7203,7 @@ func (x *PickedTasks) String() string {
 func (*PickedTasks) ProtoMessage() {}
 
 func (x *PickedTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[78]
+	mi := &file_volley_v1_api_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7152,7 +7216,7 @@ func (x *PickedTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PickedTasks.ProtoReflect.Descriptor instead.
 func (*PickedTasks) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{78}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *PickedTasks) GetTasks() []*Child {
@@ -7173,7 +7237,7 @@ type GetBlobsResponse_Blob struct {
 
 func (x *GetBlobsResponse_Blob) Reset() {
 	*x = GetBlobsResponse_Blob{}
-	mi := &file_volley_v1_api_proto_msgTypes[80]
+	mi := &file_volley_v1_api_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7185,7 +7249,7 @@ func (x *GetBlobsResponse_Blob) String() string {
 func (*GetBlobsResponse_Blob) ProtoMessage() {}
 
 func (x *GetBlobsResponse_Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[80]
+	mi := &file_volley_v1_api_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7198,7 +7262,7 @@ func (x *GetBlobsResponse_Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobsResponse_Blob.ProtoReflect.Descriptor instead.
 func (*GetBlobsResponse_Blob) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{73, 0}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{74, 0}
 }
 
 func (x *GetBlobsResponse_Blob) GetDigest() []byte {
@@ -7237,7 +7301,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
 	"reads_only\x18\xe2\x04 \x01(\bR\treadsOnly\x12\x1e\n" +
 	"\n" +
-	"find_paths\x18\x8f\x06 \x03(\tR\tfindPaths\"\xc8\t\n" +
+	"find_paths\x18\x8f\x06 \x03(\tR\tfindPaths\"\xe5\t\n" +
 	"\x0fPlanJobResponse\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x1d\n" +
@@ -7276,11 +7340,14 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\vfound_kinds\x18\xcd\b \x03(\tR\n" +
 	"foundKinds\x12$\n" +
 	"\rchanged_paths\x18\xd6\b \x03(\tR\fchangedPaths\x12/\n" +
-	"\x13resumes_for_outputs\x18\xd7\b \x01(\bR\x11resumesForOutputs\x12 \n" +
-	"\vrepeated_ms\x18\xce\t \x01(\x03R\n" +
-	"repeatedMs\x12\x1e\n" +
+	"\x13resumes_for_outputs\x18\xd7\b \x01(\bR\x11resumesForOutputs\x124\n" +
+	"\brepeated\x18\xce\t \x01(\v2\x17.volley.v1.RepeatedWorkR\brepeated\x12'\n" +
+	"\x05sweep\x18\xcf\t \x01(\v2\x10.volley.v1.SweepR\x05sweep\"\\\n" +
+	"\fRepeatedWork\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x17\n" +
+	"\atask_ms\x18\x02 \x01(\x03R\x06taskMs\x12\x1d\n" +
 	"\n" +
-	"can_accept\x18\xcf\t \x01(\bR\tcanAccept\"}\n" +
+	"can_accept\x18\x03 \x01(\bR\tcanAccept\"}\n" +
 	"\fDeferredPlan\x124\n" +
 	"\n" +
 	"depends_on\x18\x01 \x03(\v2\x15.volley.v1.DependencyR\tdependsOn\x12&\n" +
@@ -7924,7 +7991,7 @@ func file_volley_v1_api_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_api_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 81)
+var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
 var file_volley_v1_api_proto_goTypes = []any{
 	(JobSort)(0),                     // 0: volley.v1.JobSort
 	(LogStream)(0),                   // 1: volley.v1.LogStream
@@ -7939,257 +8006,261 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*SubmitJobResponse)(nil),        // 10: volley.v1.SubmitJobResponse
 	(*PlanJobRequest)(nil),           // 11: volley.v1.PlanJobRequest
 	(*PlanJobResponse)(nil),          // 12: volley.v1.PlanJobResponse
-	(*DeferredPlan)(nil),             // 13: volley.v1.DeferredPlan
-	(*RunReason)(nil),                // 14: volley.v1.RunReason
-	(*RecordPlan)(nil),               // 15: volley.v1.RecordPlan
-	(*DescribeJobsRequest)(nil),      // 16: volley.v1.DescribeJobsRequest
-	(*DescribeJobsResponse)(nil),     // 17: volley.v1.DescribeJobsResponse
-	(*JobDetail)(nil),                // 18: volley.v1.JobDetail
-	(*ReusedTasks)(nil),              // 19: volley.v1.ReusedTasks
-	(*SpotAdvice)(nil),               // 20: volley.v1.SpotAdvice
-	(*ListJobsRequest)(nil),          // 21: volley.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),         // 22: volley.v1.ListJobsResponse
-	(*ListChildrenRequest)(nil),      // 23: volley.v1.ListChildrenRequest
-	(*ListChildrenResponse)(nil),     // 24: volley.v1.ListChildrenResponse
-	(*WatchJobRequest)(nil),          // 25: volley.v1.WatchJobRequest
-	(*WatchJobResponse)(nil),         // 26: volley.v1.WatchJobResponse
-	(*CancelJobRequest)(nil),         // 27: volley.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),        // 28: volley.v1.CancelJobResponse
-	(*TerminateJobRequest)(nil),      // 29: volley.v1.TerminateJobRequest
-	(*TerminateJobResponse)(nil),     // 30: volley.v1.TerminateJobResponse
-	(*UpdateJobRequest)(nil),         // 31: volley.v1.UpdateJobRequest
-	(*UpdateJobResponse)(nil),        // 32: volley.v1.UpdateJobResponse
-	(*RerunJobRequest)(nil),          // 33: volley.v1.RerunJobRequest
-	(*RerunJobResponse)(nil),         // 34: volley.v1.RerunJobResponse
-	(*DeleteJobsRequest)(nil),        // 35: volley.v1.DeleteJobsRequest
-	(*DeleteJobsResponse)(nil),       // 36: volley.v1.DeleteJobsResponse
-	(*ReadLogsRequest)(nil),          // 37: volley.v1.ReadLogsRequest
-	(*LogQuery)(nil),                 // 38: volley.v1.LogQuery
-	(*LogExcerpt)(nil),               // 39: volley.v1.LogExcerpt
-	(*LogTime)(nil),                  // 40: volley.v1.LogTime
-	(*LogSizes)(nil),                 // 41: volley.v1.LogSizes
-	(*LogPosition)(nil),              // 42: volley.v1.LogPosition
-	(*ReadLogsResponse)(nil),         // 43: volley.v1.ReadLogsResponse
-	(*ReadJobLogsRequest)(nil),       // 44: volley.v1.ReadJobLogsRequest
-	(*ReadJobLogsResponse)(nil),      // 45: volley.v1.ReadJobLogsResponse
-	(*TaskLog)(nil),                  // 46: volley.v1.TaskLog
-	(*ListResultsRequest)(nil),       // 47: volley.v1.ListResultsRequest
-	(*ListResultsResponse)(nil),      // 48: volley.v1.ListResultsResponse
-	(*ExplainJobRequest)(nil),        // 49: volley.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),       // 50: volley.v1.ExplainJobResponse
-	(*MachineWait)(nil),              // 51: volley.v1.MachineWait
-	(*RootCause)(nil),                // 52: volley.v1.RootCause
-	(*FailureGroup)(nil),             // 53: volley.v1.FailureGroup
-	(*ListNodesRequest)(nil),         // 54: volley.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),        // 55: volley.v1.ListNodesResponse
-	(*Node)(nil),                     // 56: volley.v1.Node
-	(*DiskShortage)(nil),             // 57: volley.v1.DiskShortage
-	(*SpotPool)(nil),                 // 58: volley.v1.SpotPool
-	(*ListDevicesRequest)(nil),       // 59: volley.v1.ListDevicesRequest
-	(*ListDevicesResponse)(nil),      // 60: volley.v1.ListDevicesResponse
-	(*DeviceInfo)(nil),               // 61: volley.v1.DeviceInfo
-	(*DeviceSample)(nil),             // 62: volley.v1.DeviceSample
-	(*ListTasksRequest)(nil),         // 63: volley.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),        // 64: volley.v1.ListTasksResponse
-	(*RunningTask)(nil),              // 65: volley.v1.RunningTask
-	(*DeviceTask)(nil),               // 66: volley.v1.DeviceTask
-	(*NodeGossip)(nil),               // 67: volley.v1.NodeGossip
-	(*GetServerInfoRequest)(nil),     // 68: volley.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),    // 69: volley.v1.GetServerInfoResponse
-	(*ProcessUsage)(nil),             // 70: volley.v1.ProcessUsage
-	(*JournalInfo)(nil),              // 71: volley.v1.JournalInfo
-	(*SharedPaths)(nil),              // 72: volley.v1.SharedPaths
-	(*FindMissingBlobsRequest)(nil),  // 73: volley.v1.FindMissingBlobsRequest
-	(*FindMissingBlobsResponse)(nil), // 74: volley.v1.FindMissingBlobsResponse
-	(*PutBlobRequest)(nil),           // 75: volley.v1.PutBlobRequest
-	(*PutBlobResponse)(nil),          // 76: volley.v1.PutBlobResponse
-	(*PutBlobsRequest)(nil),          // 77: volley.v1.PutBlobsRequest
-	(*PutBlobsResponse)(nil),         // 78: volley.v1.PutBlobsResponse
-	(*GetBlobRequest)(nil),           // 79: volley.v1.GetBlobRequest
-	(*GetBlobResponse)(nil),          // 80: volley.v1.GetBlobResponse
-	(*GetBlobsRequest)(nil),          // 81: volley.v1.GetBlobsRequest
-	(*GetBlobsResponse)(nil),         // 82: volley.v1.GetBlobsResponse
-	(*SummarizeTasksRequest)(nil),    // 83: volley.v1.SummarizeTasksRequest
-	(*TaskPick)(nil),                 // 84: volley.v1.TaskPick
-	(*SummarizeTasksResponse)(nil),   // 85: volley.v1.SummarizeTasksResponse
-	(*TaskRange)(nil),                // 86: volley.v1.TaskRange
-	(*PickedTasks)(nil),              // 87: volley.v1.PickedTasks
-	nil,                              // 88: volley.v1.DescribeJobsResponse.ExplanationsEntry
-	(*GetBlobsResponse_Blob)(nil),    // 89: volley.v1.GetBlobsResponse.Blob
-	(*JobSpec)(nil),                  // 90: volley.v1.JobSpec
-	(*Job)(nil),                      // 91: volley.v1.Job
-	(*GetFlowResponse)(nil),          // 92: volley.v1.GetFlowResponse
-	(*NodeProbe)(nil),                // 93: volley.v1.NodeProbe
-	(*Finding)(nil),                  // 94: volley.v1.Finding
-	(*Dependency)(nil),               // 95: volley.v1.Dependency
-	(*Child)(nil),                    // 96: volley.v1.Child
-	(*TaskPlace)(nil),                // 97: volley.v1.TaskPlace
-	(JobState)(0),                    // 98: volley.v1.JobState
-	(*Label)(nil),                    // 99: volley.v1.Label
-	(*Secret)(nil),                   // 100: volley.v1.Secret
-	(*LeftFilesQuery)(nil),           // 101: volley.v1.LeftFilesQuery
-	(*Cause)(nil),                    // 102: volley.v1.Cause
-	(*Turn)(nil),                     // 103: volley.v1.Turn
-	(BlockCause)(0),                  // 104: volley.v1.BlockCause
-	(*Wait)(nil),                     // 105: volley.v1.Wait
-	(*Silence)(nil),                  // 106: volley.v1.Silence
-	(*Stacks)(nil),                   // 107: volley.v1.Stacks
-	(*Reads)(nil),                    // 108: volley.v1.Reads
-	(*NodeFact)(nil),                 // 109: volley.v1.NodeFact
-	(*Resources)(nil),                // 110: volley.v1.Resources
-	(*ImageSupport)(nil),             // 111: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 112: volley.v1.Saving
-	(*MetricSeries)(nil),             // 113: volley.v1.MetricSeries
+	(*RepeatedWork)(nil),             // 13: volley.v1.RepeatedWork
+	(*DeferredPlan)(nil),             // 14: volley.v1.DeferredPlan
+	(*RunReason)(nil),                // 15: volley.v1.RunReason
+	(*RecordPlan)(nil),               // 16: volley.v1.RecordPlan
+	(*DescribeJobsRequest)(nil),      // 17: volley.v1.DescribeJobsRequest
+	(*DescribeJobsResponse)(nil),     // 18: volley.v1.DescribeJobsResponse
+	(*JobDetail)(nil),                // 19: volley.v1.JobDetail
+	(*ReusedTasks)(nil),              // 20: volley.v1.ReusedTasks
+	(*SpotAdvice)(nil),               // 21: volley.v1.SpotAdvice
+	(*ListJobsRequest)(nil),          // 22: volley.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),         // 23: volley.v1.ListJobsResponse
+	(*ListChildrenRequest)(nil),      // 24: volley.v1.ListChildrenRequest
+	(*ListChildrenResponse)(nil),     // 25: volley.v1.ListChildrenResponse
+	(*WatchJobRequest)(nil),          // 26: volley.v1.WatchJobRequest
+	(*WatchJobResponse)(nil),         // 27: volley.v1.WatchJobResponse
+	(*CancelJobRequest)(nil),         // 28: volley.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),        // 29: volley.v1.CancelJobResponse
+	(*TerminateJobRequest)(nil),      // 30: volley.v1.TerminateJobRequest
+	(*TerminateJobResponse)(nil),     // 31: volley.v1.TerminateJobResponse
+	(*UpdateJobRequest)(nil),         // 32: volley.v1.UpdateJobRequest
+	(*UpdateJobResponse)(nil),        // 33: volley.v1.UpdateJobResponse
+	(*RerunJobRequest)(nil),          // 34: volley.v1.RerunJobRequest
+	(*RerunJobResponse)(nil),         // 35: volley.v1.RerunJobResponse
+	(*DeleteJobsRequest)(nil),        // 36: volley.v1.DeleteJobsRequest
+	(*DeleteJobsResponse)(nil),       // 37: volley.v1.DeleteJobsResponse
+	(*ReadLogsRequest)(nil),          // 38: volley.v1.ReadLogsRequest
+	(*LogQuery)(nil),                 // 39: volley.v1.LogQuery
+	(*LogExcerpt)(nil),               // 40: volley.v1.LogExcerpt
+	(*LogTime)(nil),                  // 41: volley.v1.LogTime
+	(*LogSizes)(nil),                 // 42: volley.v1.LogSizes
+	(*LogPosition)(nil),              // 43: volley.v1.LogPosition
+	(*ReadLogsResponse)(nil),         // 44: volley.v1.ReadLogsResponse
+	(*ReadJobLogsRequest)(nil),       // 45: volley.v1.ReadJobLogsRequest
+	(*ReadJobLogsResponse)(nil),      // 46: volley.v1.ReadJobLogsResponse
+	(*TaskLog)(nil),                  // 47: volley.v1.TaskLog
+	(*ListResultsRequest)(nil),       // 48: volley.v1.ListResultsRequest
+	(*ListResultsResponse)(nil),      // 49: volley.v1.ListResultsResponse
+	(*ExplainJobRequest)(nil),        // 50: volley.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),       // 51: volley.v1.ExplainJobResponse
+	(*MachineWait)(nil),              // 52: volley.v1.MachineWait
+	(*RootCause)(nil),                // 53: volley.v1.RootCause
+	(*FailureGroup)(nil),             // 54: volley.v1.FailureGroup
+	(*ListNodesRequest)(nil),         // 55: volley.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),        // 56: volley.v1.ListNodesResponse
+	(*Node)(nil),                     // 57: volley.v1.Node
+	(*DiskShortage)(nil),             // 58: volley.v1.DiskShortage
+	(*SpotPool)(nil),                 // 59: volley.v1.SpotPool
+	(*ListDevicesRequest)(nil),       // 60: volley.v1.ListDevicesRequest
+	(*ListDevicesResponse)(nil),      // 61: volley.v1.ListDevicesResponse
+	(*DeviceInfo)(nil),               // 62: volley.v1.DeviceInfo
+	(*DeviceSample)(nil),             // 63: volley.v1.DeviceSample
+	(*ListTasksRequest)(nil),         // 64: volley.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),        // 65: volley.v1.ListTasksResponse
+	(*RunningTask)(nil),              // 66: volley.v1.RunningTask
+	(*DeviceTask)(nil),               // 67: volley.v1.DeviceTask
+	(*NodeGossip)(nil),               // 68: volley.v1.NodeGossip
+	(*GetServerInfoRequest)(nil),     // 69: volley.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),    // 70: volley.v1.GetServerInfoResponse
+	(*ProcessUsage)(nil),             // 71: volley.v1.ProcessUsage
+	(*JournalInfo)(nil),              // 72: volley.v1.JournalInfo
+	(*SharedPaths)(nil),              // 73: volley.v1.SharedPaths
+	(*FindMissingBlobsRequest)(nil),  // 74: volley.v1.FindMissingBlobsRequest
+	(*FindMissingBlobsResponse)(nil), // 75: volley.v1.FindMissingBlobsResponse
+	(*PutBlobRequest)(nil),           // 76: volley.v1.PutBlobRequest
+	(*PutBlobResponse)(nil),          // 77: volley.v1.PutBlobResponse
+	(*PutBlobsRequest)(nil),          // 78: volley.v1.PutBlobsRequest
+	(*PutBlobsResponse)(nil),         // 79: volley.v1.PutBlobsResponse
+	(*GetBlobRequest)(nil),           // 80: volley.v1.GetBlobRequest
+	(*GetBlobResponse)(nil),          // 81: volley.v1.GetBlobResponse
+	(*GetBlobsRequest)(nil),          // 82: volley.v1.GetBlobsRequest
+	(*GetBlobsResponse)(nil),         // 83: volley.v1.GetBlobsResponse
+	(*SummarizeTasksRequest)(nil),    // 84: volley.v1.SummarizeTasksRequest
+	(*TaskPick)(nil),                 // 85: volley.v1.TaskPick
+	(*SummarizeTasksResponse)(nil),   // 86: volley.v1.SummarizeTasksResponse
+	(*TaskRange)(nil),                // 87: volley.v1.TaskRange
+	(*PickedTasks)(nil),              // 88: volley.v1.PickedTasks
+	nil,                              // 89: volley.v1.DescribeJobsResponse.ExplanationsEntry
+	(*GetBlobsResponse_Blob)(nil),    // 90: volley.v1.GetBlobsResponse.Blob
+	(*JobSpec)(nil),                  // 91: volley.v1.JobSpec
+	(*Job)(nil),                      // 92: volley.v1.Job
+	(*GetFlowResponse)(nil),          // 93: volley.v1.GetFlowResponse
+	(*NodeProbe)(nil),                // 94: volley.v1.NodeProbe
+	(*Finding)(nil),                  // 95: volley.v1.Finding
+	(*Sweep)(nil),                    // 96: volley.v1.Sweep
+	(*Dependency)(nil),               // 97: volley.v1.Dependency
+	(*Child)(nil),                    // 98: volley.v1.Child
+	(*TaskPlace)(nil),                // 99: volley.v1.TaskPlace
+	(JobState)(0),                    // 100: volley.v1.JobState
+	(*Label)(nil),                    // 101: volley.v1.Label
+	(*Secret)(nil),                   // 102: volley.v1.Secret
+	(*LeftFilesQuery)(nil),           // 103: volley.v1.LeftFilesQuery
+	(*Cause)(nil),                    // 104: volley.v1.Cause
+	(*Turn)(nil),                     // 105: volley.v1.Turn
+	(BlockCause)(0),                  // 106: volley.v1.BlockCause
+	(*Wait)(nil),                     // 107: volley.v1.Wait
+	(*Silence)(nil),                  // 108: volley.v1.Silence
+	(*Stacks)(nil),                   // 109: volley.v1.Stacks
+	(*Reads)(nil),                    // 110: volley.v1.Reads
+	(*NodeFact)(nil),                 // 111: volley.v1.NodeFact
+	(*Resources)(nil),                // 112: volley.v1.Resources
+	(*ImageSupport)(nil),             // 113: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 114: volley.v1.Saving
+	(*MetricSeries)(nil),             // 115: volley.v1.MetricSeries
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
-	90,  // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
-	91,  // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
-	90,  // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
-	15,  // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
-	14,  // 4: volley.v1.PlanJobResponse.run_reasons:type_name -> volley.v1.RunReason
-	13,  // 5: volley.v1.PlanJobResponse.deferred:type_name -> volley.v1.DeferredPlan
-	92,  // 6: volley.v1.PlanJobResponse.flow:type_name -> volley.v1.GetFlowResponse
-	72,  // 7: volley.v1.PlanJobResponse.shared_paths:type_name -> volley.v1.SharedPaths
-	93,  // 8: volley.v1.PlanJobResponse.probe:type_name -> volley.v1.NodeProbe
-	94,  // 9: volley.v1.PlanJobResponse.warnings:type_name -> volley.v1.Finding
-	95,  // 10: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
-	18,  // 11: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
-	88,  // 12: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
-	91,  // 13: volley.v1.JobDetail.job:type_name -> volley.v1.Job
-	96,  // 14: volley.v1.JobDetail.child:type_name -> volley.v1.Child
-	90,  // 15: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
-	95,  // 16: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
-	20,  // 17: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
-	19,  // 18: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
-	97,  // 19: volley.v1.JobDetail.place:type_name -> volley.v1.TaskPlace
-	98,  // 20: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
-	99,  // 21: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
-	0,   // 22: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
-	91,  // 23: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
-	98,  // 24: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
-	96,  // 25: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
-	91,  // 26: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
-	100, // 27: volley.v1.UpdateJobRequest.s3_credentials:type_name -> volley.v1.Secret
-	94,  // 28: volley.v1.RerunJobResponse.warnings:type_name -> volley.v1.Finding
-	1,   // 29: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
-	42,  // 30: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
-	38,  // 31: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
-	101, // 32: volley.v1.ReadLogsRequest.left_files:type_name -> volley.v1.LeftFilesQuery
-	1,   // 33: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
-	40,  // 34: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
-	41,  // 35: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
-	41,  // 36: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
-	41,  // 37: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
-	1,   // 38: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
-	1,   // 39: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
-	39,  // 40: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
-	98,  // 41: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
-	1,   // 42: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
-	46,  // 43: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
-	1,   // 44: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
-	98,  // 45: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
-	2,   // 46: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
-	96,  // 47: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
-	98,  // 48: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
-	3,   // 49: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
-	102, // 50: volley.v1.ExplainJobResponse.failure:type_name -> volley.v1.Cause
-	53,  // 51: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
-	53,  // 52: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
-	103, // 53: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
-	104, // 54: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
-	52,  // 55: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
-	51,  // 56: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
-	105, // 57: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
-	106, // 58: volley.v1.ExplainJobResponse.silence:type_name -> volley.v1.Silence
-	107, // 59: volley.v1.ExplainJobResponse.stacks:type_name -> volley.v1.Stacks
-	108, // 60: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
-	109, // 61: volley.v1.ExplainJobResponse.node_facts:type_name -> volley.v1.NodeFact
-	94,  // 62: volley.v1.ExplainJobResponse.warnings:type_name -> volley.v1.Finding
-	4,   // 63: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
-	50,  // 64: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
-	56,  // 65: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	56,  // 66: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	5,   // 67: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	110, // 68: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	110, // 69: volley.v1.Node.used:type_name -> volley.v1.Resources
-	99,  // 70: volley.v1.Node.labels:type_name -> volley.v1.Label
-	67,  // 71: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	58,  // 72: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	57,  // 73: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	111, // 74: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	61,  // 75: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	6,   // 76: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	62,  // 77: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	66,  // 78: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	65,  // 79: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	110, // 80: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	112, // 81: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	113, // 82: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
-	7,   // 83: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	70,  // 84: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	71,  // 85: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	89,  // 86: volley.v1.GetBlobsResponse.blobs:type_name -> volley.v1.GetBlobsResponse.Blob
-	84,  // 87: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
-	8,   // 88: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
-	86,  // 89: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
-	87,  // 90: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
-	96,  // 91: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
-	50,  // 92: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
-	9,   // 93: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	16,  // 94: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	21,  // 95: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	23,  // 96: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	83,  // 97: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
-	25,  // 98: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	27,  // 99: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	29,  // 100: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	31,  // 101: volley.v1.JobService.UpdateJob:input_type -> volley.v1.UpdateJobRequest
-	33,  // 102: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	35,  // 103: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	37,  // 104: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	44,  // 105: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	47,  // 106: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	49,  // 107: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	11,  // 108: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	54,  // 109: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	59,  // 110: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	63,  // 111: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	68,  // 112: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	73,  // 113: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	75,  // 114: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	77,  // 115: volley.v1.BlobService.PutBlobs:input_type -> volley.v1.PutBlobsRequest
-	79,  // 116: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	81,  // 117: volley.v1.BlobService.GetBlobs:input_type -> volley.v1.GetBlobsRequest
-	10,  // 118: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	17,  // 119: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	22,  // 120: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	24,  // 121: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	85,  // 122: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
-	26,  // 123: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	28,  // 124: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	30,  // 125: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	32,  // 126: volley.v1.JobService.UpdateJob:output_type -> volley.v1.UpdateJobResponse
-	34,  // 127: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	36,  // 128: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	43,  // 129: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	45,  // 130: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	48,  // 131: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	50,  // 132: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	12,  // 133: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	55,  // 134: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	60,  // 135: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	64,  // 136: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	69,  // 137: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	74,  // 138: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	76,  // 139: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	78,  // 140: volley.v1.BlobService.PutBlobs:output_type -> volley.v1.PutBlobsResponse
-	80,  // 141: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	82,  // 142: volley.v1.BlobService.GetBlobs:output_type -> volley.v1.GetBlobsResponse
-	118, // [118:143] is the sub-list for method output_type
-	93,  // [93:118] is the sub-list for method input_type
-	93,  // [93:93] is the sub-list for extension type_name
-	93,  // [93:93] is the sub-list for extension extendee
-	0,   // [0:93] is the sub-list for field type_name
+	91,  // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
+	92,  // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
+	91,  // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
+	16,  // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
+	15,  // 4: volley.v1.PlanJobResponse.run_reasons:type_name -> volley.v1.RunReason
+	14,  // 5: volley.v1.PlanJobResponse.deferred:type_name -> volley.v1.DeferredPlan
+	93,  // 6: volley.v1.PlanJobResponse.flow:type_name -> volley.v1.GetFlowResponse
+	73,  // 7: volley.v1.PlanJobResponse.shared_paths:type_name -> volley.v1.SharedPaths
+	94,  // 8: volley.v1.PlanJobResponse.probe:type_name -> volley.v1.NodeProbe
+	95,  // 9: volley.v1.PlanJobResponse.warnings:type_name -> volley.v1.Finding
+	13,  // 10: volley.v1.PlanJobResponse.repeated:type_name -> volley.v1.RepeatedWork
+	96,  // 11: volley.v1.PlanJobResponse.sweep:type_name -> volley.v1.Sweep
+	97,  // 12: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
+	19,  // 13: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
+	89,  // 14: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
+	92,  // 15: volley.v1.JobDetail.job:type_name -> volley.v1.Job
+	98,  // 16: volley.v1.JobDetail.child:type_name -> volley.v1.Child
+	91,  // 17: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
+	97,  // 18: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
+	21,  // 19: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
+	20,  // 20: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
+	99,  // 21: volley.v1.JobDetail.place:type_name -> volley.v1.TaskPlace
+	100, // 22: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
+	101, // 23: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
+	0,   // 24: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
+	92,  // 25: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
+	100, // 26: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
+	98,  // 27: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
+	92,  // 28: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
+	102, // 29: volley.v1.UpdateJobRequest.s3_credentials:type_name -> volley.v1.Secret
+	95,  // 30: volley.v1.RerunJobResponse.warnings:type_name -> volley.v1.Finding
+	1,   // 31: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
+	43,  // 32: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
+	39,  // 33: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
+	103, // 34: volley.v1.ReadLogsRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	1,   // 35: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
+	41,  // 36: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
+	42,  // 37: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
+	42,  // 38: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
+	42,  // 39: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
+	1,   // 40: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
+	1,   // 41: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
+	40,  // 42: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
+	100, // 43: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
+	1,   // 44: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
+	47,  // 45: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
+	1,   // 46: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
+	100, // 47: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
+	2,   // 48: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
+	98,  // 49: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
+	100, // 50: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
+	3,   // 51: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
+	104, // 52: volley.v1.ExplainJobResponse.failure:type_name -> volley.v1.Cause
+	54,  // 53: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
+	54,  // 54: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
+	105, // 55: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
+	106, // 56: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
+	53,  // 57: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
+	52,  // 58: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
+	107, // 59: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
+	108, // 60: volley.v1.ExplainJobResponse.silence:type_name -> volley.v1.Silence
+	109, // 61: volley.v1.ExplainJobResponse.stacks:type_name -> volley.v1.Stacks
+	110, // 62: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
+	111, // 63: volley.v1.ExplainJobResponse.node_facts:type_name -> volley.v1.NodeFact
+	95,  // 64: volley.v1.ExplainJobResponse.warnings:type_name -> volley.v1.Finding
+	4,   // 65: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
+	51,  // 66: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
+	57,  // 67: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	57,  // 68: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	5,   // 69: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	112, // 70: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	112, // 71: volley.v1.Node.used:type_name -> volley.v1.Resources
+	101, // 72: volley.v1.Node.labels:type_name -> volley.v1.Label
+	68,  // 73: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	59,  // 74: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	58,  // 75: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	113, // 76: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	62,  // 77: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	6,   // 78: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	63,  // 79: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	67,  // 80: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	66,  // 81: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	112, // 82: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	114, // 83: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	115, // 84: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
+	7,   // 85: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	71,  // 86: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	72,  // 87: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	90,  // 88: volley.v1.GetBlobsResponse.blobs:type_name -> volley.v1.GetBlobsResponse.Blob
+	85,  // 89: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
+	8,   // 90: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
+	87,  // 91: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
+	88,  // 92: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
+	98,  // 93: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
+	51,  // 94: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	9,   // 95: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	17,  // 96: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	22,  // 97: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	24,  // 98: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	84,  // 99: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
+	26,  // 100: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	28,  // 101: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	30,  // 102: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	32,  // 103: volley.v1.JobService.UpdateJob:input_type -> volley.v1.UpdateJobRequest
+	34,  // 104: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	36,  // 105: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	38,  // 106: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	45,  // 107: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	48,  // 108: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	50,  // 109: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	11,  // 110: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	55,  // 111: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	60,  // 112: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	64,  // 113: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	69,  // 114: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	74,  // 115: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	76,  // 116: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	78,  // 117: volley.v1.BlobService.PutBlobs:input_type -> volley.v1.PutBlobsRequest
+	80,  // 118: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	82,  // 119: volley.v1.BlobService.GetBlobs:input_type -> volley.v1.GetBlobsRequest
+	10,  // 120: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	18,  // 121: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	23,  // 122: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	25,  // 123: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	86,  // 124: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
+	27,  // 125: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	29,  // 126: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	31,  // 127: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	33,  // 128: volley.v1.JobService.UpdateJob:output_type -> volley.v1.UpdateJobResponse
+	35,  // 129: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	37,  // 130: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	44,  // 131: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	46,  // 132: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	49,  // 133: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	51,  // 134: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	12,  // 135: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	56,  // 136: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	61,  // 137: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	65,  // 138: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	70,  // 139: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	75,  // 140: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	77,  // 141: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	79,  // 142: volley.v1.BlobService.PutBlobs:output_type -> volley.v1.PutBlobsResponse
+	81,  // 143: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	83,  // 144: volley.v1.BlobService.GetBlobs:output_type -> volley.v1.GetBlobsResponse
+	120, // [120:145] is the sub-list for method output_type
+	95,  // [95:120] is the sub-list for method input_type
+	95,  // [95:95] is the sub-list for extension type_name
+	95,  // [95:95] is the sub-list for extension extendee
+	0,   // [0:95] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -8210,20 +8281,20 @@ func file_volley_v1_api_proto_init() {
 	file_volley_v1_share_proto_init()
 	file_volley_v1_silence_proto_init()
 	file_volley_v1_wait_proto_init()
-	file_volley_v1_api_proto_msgTypes[4].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[22].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[44].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[49].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[53].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[56].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[66].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[5].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[23].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[45].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[50].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[54].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[57].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[67].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_api_proto_rawDesc), len(file_volley_v1_api_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   81,
+			NumMessages:   82,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

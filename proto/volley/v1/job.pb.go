@@ -2429,7 +2429,9 @@ type PlaceUse struct {
 	First bool `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"`
 	// The parameters by their names, in VOLLEY_PARAMS or VOLLEY_PARAM_NAME. They then
 	// count beside the command into which they are filled.
-	Params        bool `protobuf:"varint,4,opt,name=params,proto3" json:"params,omitempty"`
+	Params bool `protobuf:"varint,4,opt,name=params,proto3" json:"params,omitempty"`
+	// VOLLEY_JOB_NAME. Jobs of other names then do other work.
+	JobName       bool `protobuf:"varint,5,opt,name=job_name,json=jobName,proto3" json:"job_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2488,6 +2490,13 @@ func (x *PlaceUse) GetFirst() bool {
 func (x *PlaceUse) GetParams() bool {
 	if x != nil {
 		return x.Params
+	}
+	return false
+}
+
+func (x *PlaceUse) GetJobName() bool {
+	if x != nil {
+		return x.JobName
 	}
 	return false
 }
@@ -6122,8 +6131,11 @@ type Input struct {
 	// With `bundle`: a node that has a folder at `external` uses that one,
 	// whatever is in it.
 	PrefersNodeFolder bool `protobuf:"varint,741,opt,name=prefers_node_folder,json=prefersNodeFolder,proto3" json:"prefers_node_folder,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Of a Python file, with Provenance.by_content: a digest of its code without
+	// comments and blank lines. Empty: not known.
+	CodeDigest    []byte `protobuf:"bytes,1230,opt,name=code_digest,json=codeDigest,proto3" json:"code_digest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Input) Reset() {
@@ -6259,6 +6271,13 @@ func (x *Input) GetPrefersNodeFolder() bool {
 		return x.PrefersNodeFolder
 	}
 	return false
+}
+
+func (x *Input) GetCodeDigest() []byte {
+	if x != nil {
+		return x.CodeDigest
+	}
+	return nil
 }
 
 // InputNode is a part of a tree that stands for a list of inputs: its leaves,
@@ -8796,12 +8815,13 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\x05value\x18\x02 \x01(\tB\x03\x80\x01\x01R\x05value\x12\x1b\n" +
 	"\x06sealed\x18\x03 \x01(\fB\x03\x80\x01\x01R\x06sealed\x12\x1b\n" +
-	"\x05login\x18\xba\t \x01(\tB\x04\x80\xd3\x18\vR\x05login\"b\n" +
+	"\x05login\x18\xba\t \x01(\tB\x04\x80\xd3\x18\vR\x05login\"}\n" +
 	"\bPlaceUse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\bR\x05index\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\bR\x04size\x12\x14\n" +
 	"\x05first\x18\x03 \x01(\bR\x05first\x12\x16\n" +
-	"\x06params\x18\x04 \x01(\bR\x06params\"\xb9\x04\n" +
+	"\x06params\x18\x04 \x01(\bR\x06params\x12\x19\n" +
+	"\bjob_name\x18\x05 \x01(\bR\ajobName\"\xb9\x04\n" +
 	"\n" +
 	"Checkpoint\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x19\n" +
@@ -9132,7 +9152,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"meanOfLast\x12\x19\n" +
 	"\x04over\x18\x8a\x04 \x03(\tB\x04\x80\xd3\x18\tR\x04over\x12\x17\n" +
 	"\x03per\x18\xfc\a \x03(\tB\x04\x80\xd3\x18\n" +
-	"R\x03per\"\xe9\x03\n" +
+	"R\x03per\"\x91\x04\n" +
 	"\x05Input\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x12\n" +
@@ -9150,7 +9170,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x04role\x18\xe2\x04 \x01(\x0e2\x14.volley.v1.InputRoleB\x04\x80\xd3\x18\tR\x04role\x12\"\n" +
 	"\tof_record\x18\xe3\x04 \x01(\bB\x04\x80\xd3\x18\tR\bofRecord\x12\x1d\n" +
 	"\x06bundle\x18\xe4\x05 \x01(\rB\x04\x80\xd3\x18\tR\x06bundle\x125\n" +
-	"\x13prefers_node_folder\x18\xe5\x05 \x01(\bB\x04\x80\xd3\x18\tR\x11prefersNodeFolder\"Q\n" +
+	"\x13prefers_node_folder\x18\xe5\x05 \x01(\bB\x04\x80\xd3\x18\tR\x11prefersNodeFolder\x12&\n" +
+	"\vcode_digest\x18\xce\t \x01(\fB\x04\x80\xd3\x18\vR\n" +
+	"codeDigest\"Q\n" +
 	"\tInputNode\x12(\n" +
 	"\x06inputs\x18\x01 \x03(\v2\x10.volley.v1.InputR\x06inputs\x12\x1a\n" +
 	"\bchildren\x18\x02 \x03(\fR\bchildren\"B\n" +

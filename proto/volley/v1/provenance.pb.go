@@ -460,6 +460,8 @@ type WatchedPath struct {
 	// 0.5.0 compute, which covers those files too. Empty: it is `digest`. Older
 	// coordinators may ignore it.
 	DigestWithLitter []byte `protobuf:"bytes,11,opt,name=digest_with_litter,json=digestWithLitter,proto3" json:"digest_with_litter,omitempty"`
+	// As in Input.
+	CodeDigest []byte `protobuf:"bytes,1230,opt,name=code_digest,json=codeDigest,proto3" json:"code_digest,omitempty"`
 	// Clients before 0.6.0 did not look at it: it begins with a variable that tasks
 	// inherit, or stands in a script such as job.sbatch. Its changes count, but not
 	// that it has come or gone. Older coordinators may ignore this.
@@ -571,6 +573,13 @@ func (x *WatchedPath) GetChangedEntry() string {
 func (x *WatchedPath) GetDigestWithLitter() []byte {
 	if x != nil {
 		return x.DigestWithLitter
+	}
+	return nil
+}
+
+func (x *WatchedPath) GetCodeDigest() []byte {
+	if x != nil {
+		return x.CodeDigest
 	}
 	return nil
 }
@@ -761,7 +770,7 @@ const file_volley_v1_provenance_proto_rawDesc = "" +
 	"by_content\x18\xce\t \x01(\bB\x04\x80\xd3\x18\vR\tbyContent\"9\n" +
 	"\vVersionPart\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06digest\x18\x02 \x01(\tR\x06digest\"\xc0\x03\n" +
+	"\x06digest\x18\x02 \x01(\tR\x06digest\"\xe8\x03\n" +
 	"\vWatchedPath\x12\x18\n" +
 	"\x04path\x18\x01 \x01(\tB\x04\x80\xd3\x18\bR\x04path\x12\x1c\n" +
 	"\x06digest\x18\x02 \x01(\fB\x04\x80\xd3\x18\bR\x06digest\x12#\n" +
@@ -776,7 +785,9 @@ const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\x06copied\x18\t \x01(\bB\x04\x80\xd3\x18\bR\x06copied\x12)\n" +
 	"\rchanged_entry\x18\n" +
 	" \x01(\tB\x04\x80\xd3\x18\bR\fchangedEntry\x12,\n" +
-	"\x12digest_with_litter\x18\v \x01(\fR\x10digestWithLitter\x12\x1a\n" +
+	"\x12digest_with_litter\x18\v \x01(\fR\x10digestWithLitter\x12&\n" +
+	"\vcode_digest\x18\xce\t \x01(\fB\x04\x80\xd3\x18\vR\n" +
+	"codeDigest\x12\x1a\n" +
 	"\bindirect\x18\f \x01(\bR\bindirectB\f\n" +
 	"\n" +
 	"_file_size\"H\n" +

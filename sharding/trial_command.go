@@ -1,0 +1,231 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package sharding
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// HaveSameTemplates reports whether two jobs fill their points into the same command and variables.
+func HaveSameTemplates(a, b *volleyv1.JobSpec) bool {
+	hasSameCommand := a.GetRun() == b.GetRun() && slices.Equal(a.GetCommand(), b.GetCommand())
+	return hasSameCommand && slices.Equal(appendEnv(nil, IdentityEnv(a)), appendEnv(nil, IdentityEnv(b)))
+}
+
+// MayRunSameCommand is false if no points can make the commands of two jobs equal, since they begin differently.
+func MayRunSameCommand(a, b *volleyv1.JobSpec) bool {
+	// The words before the first that is an option or has a placeholder.
+	beginning := func(s *volleyv1.JobSpec) []string {
+		words := strings.Fields(s.GetRun() + strings.Join(s.GetCommand(), " "))
+		mayDiffer := func(word string) bool { return word[0] == '-' || strings.ContainsAny(word, "{}=") }
+		if end := slices.IndexFunc(words, mayDiffer); end >= 0 {
+			return words[:end]
+		}
+		return words
+	}
+	x := beginning(a)
+	y := beginning(b)
+	n := min(len(x), len(y))
+	return slices.Equal(x[:n], y[:n])
+}
+
+// trialCommand is what a job fills its points into: its command or script, and its variables.
+type trialCommand struct {
+	words []*Template
+	run   *Template // nil: it has words
+	env   []trialVariable
+	// isSpelledOut has the parameters, by alias, whose values tasks learn only from their whole text in these templates.
+	isSpelledOut map[string]bool
+	// options are the names of those that a format such as argparse passes, without dashes.
+	options []string
+}
+
+type trialVariable struct {
+	name  string
+	value *Template
+}
+
+// newTrialCommand takes the names of the job's parameters, which are nil if it has none.
+func newTrialCommand(spec *volleyv1.JobSpec, names *paramNameTable) (*trialCommand, error) {
+	c := &trialCommand{isSpelledOut: map[string]bool{}}
+	var all []*Template
+	parse := func(parser func(string) (*Template, error), text string) (*Template, error) {
+		t, err := parser(text)
+		all = append(all, t)
+		return t, err
+	}
+	var err error
+	if spec.GetRun() != "" {
+		if c.run, err = parse(ParseRun, spec.GetRun()); err != nil {
+			return nil, err
+		}
+	}
+	for _, word := range spec.GetCommand() {
+		t, err := parse(ParseTemplate, word)
+		if err != nil {
+			return nil, err
+		}
+		c.words = append(c.words, t)
+	}
+	for _, v := range IdentityEnv(spec) {
+		t, err := parse(ParseTemplate, v.GetValue())
+		if err != nil {
+			return nil, err
+		}
+		c.env = append(c.env, trialVariable{v.GetName(), t})
+	}
+	slices.SortStableFunc(c.env, func(a, b trialVariable) int { return cmp.Compare(a.name, b.name) })
+	if names != nil {
+		c.noteParameters(all, names)
+		c.dropParametersSeenElsewhere(spec)
+	}
+	return c, nil
+}
+
+func (c *trialCommand) noteParameters(templates []*Template, names *paramNameTable) {
+	for _, t := range templates {
+		for _, part := range t.parts {
+			_, isParam := names.index[part.name]
+			for p, name := range names.list {
+				isMeant := name == part.name || (!isParam && part.name == AllParams)
+				if !isMeant || part.quote == insideComment {
+					continue
+				}
+				c.isSpelledOut[name] = c.isSpelledOut[name] || part.format == nil || part.format.MakesWords()
+				if part.format.MakesWords() && part.format.spec != "words" {
+					c.options = append(c.options, strings.TrimLeft(names.written(p), "-"))
+				}
+			}
+		}
+	}
+}
+
+// dropParametersSeenElsewhere is for tasks that get their parameters by name too, or in a further template.
+func (c *trialCommand) dropParametersSeenElsewhere(spec *volleyv1.JobSpec) {
+	sweep := spec.GetSpace().GetSweep()
+	if sweep.GetWandb() != nil || len(sweep.GetConfigFiles()) > 0 || ReadsOfPrograms(spec).GetParams() {
+		clear(c.isSpelledOut)
+	}
+	others := &volleyv1.JobSpec{Checkpoint: spec.GetCheckpoint(), MultiNode: spec.GetMultiNode()}
+	for template := range Templates(others) {
+		for _, p := range Placeholders(*template) {
+			delete(c.isSpelledOut, p.Name)
+		}
+	}
+}
+
+// ReadsOfPrograms returns JobSpec.place_use together with the variables that the job's own texts name.
+func ReadsOfPrograms(spec *volleyv1.JobSpec) *volleyv1.PlaceUse {
+	use := proto.CloneOf(cmp.Or(spec.GetPlaceUse(), &volleyv1.PlaceUse{}))
+	addText := func(text string) {
+		var scan PlaceScanner
+		_, _ = scan.Write([]byte(text)) // never fails
+		scan.AddTo(use)
+	}
+	addText(spec.GetRun())
+	for template := range Templates(spec) {
+		addText(*template)
+	}
+	return use
+}
+
+// fill returns a text that is equal for two points if their tasks get the same command and variables. The given
+// options count whatever their order, and whether "=" or a space comes before their value. Placeholders such as {index}
+// stay as they are.
+func (c *trialCommand) fill(p Point, options []string) (string, error) {
+	builtin := func(dst []byte, name string) ([]byte, bool) { return append(dst, "\x00{"+name+"}"...), true }
+	var words []string
+	for _, t := range c.words {
+		var err error
+		if words, err = appendFilledWords(words, t, p, builtin); err != nil {
+			return "", err
+		}
+	}
+	var text []byte
+	if c.run != nil {
+		line, err := c.run.AppendPoint(nil, p, builtin)
+		if err != nil {
+			return "", err
+		}
+		text = append(text, "\x00run"...)
+		words = splitPlainLine(string(line))
+	}
+	words, given := takeOptions(words, options)
+	for _, word := range words {
+		text = append(append(text, "\x00w"...), word...)
+	}
+	for _, option := range given {
+		text = append(append(text, "\x00o"...), option...)
+	}
+	for _, v := range c.env {
+		var err error
+		if text, err = v.value.AppendPoint(append(text, "\x00e"+v.name+"="...), p, builtin); err != nil {
+			return "", err
+		}
+	}
+	return string(text), nil
+}
+
+func appendFilledWords(words []string, t *Template, p Point, builtin Lookup) ([]string, error) {
+	if t.IsWords() {
+		return t.AppendWords(words, p)
+	}
+	word, err := t.AppendPoint(nil, p, builtin)
+	return append(words, string(word)), err
+}
+
+// splitPlainLine returns the words of a script that is one command without quotes or operators, and else the script.
+func splitPlainLine(script string) []string {
+	line := strings.TrimSpace(script)
+	for i := range len(line) {
+		if c := line[i]; c != ' ' && c != '=' && !isPlainByte(c) {
+			return []string{script}
+		}
+	}
+	return strings.Fields(line)
+}
+
+// takeOptions removes the named options from the last words of a command, and returns them sorted, as --NAME=VALUE,
+// --NAME or NAME=VALUE. It stops at a word that is neither an option nor its value, such as a script or a subcommand,
+// since the options before that may be another program's.
+func takeOptions(words, names []string) (rest, taken []string) {
+	if len(names) == 0 {
+		return words, nil
+	}
+	end := len(words)
+	var others []string
+	for end > 1 {
+		option := words[end-1 : end]
+		before := words[end-2]
+		if isOptionName(before) && !strings.HasPrefix(option[0], "--") {
+			option = words[end-2 : end]
+		} else if !isOptionName(option[0]) && !strings.Contains(option[0], "=") {
+			break
+		}
+		end -= len(option)
+		joined := strings.Join(option, "=")
+		if slices.Contains(names, nameOfOption(joined)) {
+			taken = slices.Insert(taken, 0, joined)
+		} else {
+			others = slices.Insert(others, 0, option...)
+		}
+	}
+	// Stable, since of two with one name the last counts.
+	slices.SortStableFunc(taken, func(a, b string) int { return cmp.Compare(nameOfOption(a), nameOfOption(b)) })
+	return slices.Concat(words[:end], others), taken
+}
+
+func isOptionName(word string) bool {
+	return len(word) > len("--") && strings.HasPrefix(word, "--") && !strings.Contains(word, "=")
+}
+
+func nameOfOption(option string) string {
+	name, _, _ := strings.Cut(strings.TrimPrefix(option, "--"), "=")
+	return strings.TrimPrefix(name, "no-")
+}
