@@ -3,20 +3,50 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/volley-batch/volley/cmd/internal/launch"
+	"github.com/volley-batch/volley/cmd/internal/progress"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/indexlist"
 	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/spelling"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
 // maxReasonRows bounds the rows of the table of tasks that run.
 const maxReasonRows = 40
+
+// withRepeatedWork adds a second line to that of a plan if the job does finished work again.
+func withRepeatedWork(line string, plan *launch.Plan, spec *volleyv1.JobSpec) string {
+	if text := repeatedWorkText(plan, spec); text != "" {
+		return line + "\n" + text
+	}
+	return line
+}
+
+// repeatedWorkText is "repeats 11 finished points that took 3h10m; --accept keeps what is finished", or empty.
+func repeatedWorkText(plan *launch.Plan, spec *volleyv1.JobSpec) string {
+	work := plan.Details.GetRepeated()
+	if work == nil {
+		return ""
+	}
+	noun := progress.Noun(spec)
+	if plan.CountsRecords {
+		noun = "record"
+	}
+	text := fmt.Sprintf("repeats %s that took %s", render.Plural(work.GetCount(), "finished "+noun), render.Duration(time.Duration(work.GetTaskMs())*time.Millisecond))
+	if work.GetCanAccept() {
+		text += "; " + spelling.For(spec).Option(spelling.Accept) + " keeps what is finished"
+	}
+	return text
+}
 
 // printRunReasons lists the tasks that have to run, with the reason of each. A first run needs no reasons.
 func printRunReasons(w io.Writer, style render.Style, spec *volleyv1.JobSpec, p *volleyv1.PlanJobResponse) error {
@@ -27,7 +57,7 @@ func printRunReasons(w io.Writer, style render.Style, spec *volleyv1.JobSpec, p 
 	toRun := p.GetTotal() - p.GetReused()
 	own := sharding.IndexesOf(spec)
 	t := render.Table{Header: []string{"INDEX", "RUNS BECAUSE"}, Style: style}
-	if sweep := spec.GetSpace().GetSweep(); sweep != nil && !sharding.IsAdaptive(spec) && toRun <= maxReasonRows {
+	if sweep := cmp.Or(p.GetSweep(), spec.GetSpace().GetSweep()); sweep != nil && !sharding.IsAdaptive(spec) && toRun <= maxReasonRows {
 		space, err := sharding.NewSpace(sweep)
 		if err != nil {
 			return err

@@ -54,7 +54,7 @@ func newRunCommand(a *app) *cobra.Command {
 		Short: "Run a job and wait for it",
 		Long: `Run a job and wait for it, here or on the coordinator that --coordinator names.
 
-Results are cached. A task that succeeded in an earlier job of the same name and project is not run again
+Results are cached. A task that succeeded in an earlier job of the project is not run again
 if its known inputs are as they were: the command, the project's files, the paths that
 these name, and the results of its dependencies. Volley can miss a change, for example in a
 database. --dry-run lists the inputs, and says why each task runs.
@@ -577,7 +577,7 @@ func (r *runner) printPlan(ctx context.Context, plan *launch.Plan) error {
 	if p.GetDeferred() != nil {
 		line = sizeText(l.Spec, l.Size)
 	}
-	r.printPlanLine(line, plan, forecast)
+	r.printPlanLine(withRepeatedWork(line, plan, l.Spec), plan, forecast)
 	if r.listsDetails() {
 		printCommandsOfLine(ctx, r)
 		printContainer(r.messages, r.style(r.messages), l.Spec)
@@ -607,7 +607,7 @@ func printEnvironment(w io.Writer, env *volleyv1.Environment) {
 // printFlowPlan says how much is done, and for a dry run what becomes of each step and which files it gets.
 func (r *runner) printFlowPlan(plan *launch.Plan, forecast launch.Forecast) error {
 	p := plan.Details
-	r.printPlanLine(flowPlanText(p), plan, forecast)
+	r.printPlanLine(withRepeatedWork(flowPlanText(p), plan, r.job.Spec), plan, forecast)
 	if !r.listsDetails() {
 		printFlowReasons(r.messages, p)
 		return nil

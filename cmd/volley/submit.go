@@ -79,7 +79,7 @@ to each file; with --key, repeating the command submits those that are missing.
 	o.from.batchScript.register(c)
 	o.from.registerDefinitionFlag(a, c)
 	o.from.registerFlowFlags(c)
-	c.Flags().BoolVar(&o.from.Reuse, "reuse", false, "reuse the results of tasks that succeeded in earlier jobs of the same name and project, and join one that is doing the same work")
+	c.Flags().BoolVar(&o.from.Reuse, "reuse", false, "reuse the results of tasks that succeeded in earlier jobs of the project, as run does, and join one that is doing the same work")
 	c.Flags().BoolVar(&o.from.KeepDone, "keep-done", false, "--reuse, and "+keepDoneHelp)
 	c.Flags().StringVar(&o.key, "key", "", "idempotency `key`: submitting again with the same key returns the first job")
 	c.Flags().Var((*nonEmptyString)(&o.on), "on", "run on this `pool`, or on ssh:HOST,HOST, slurm[:LOGIN], pbs[:LOGIN] or ec2, with the flags of volley pool create")
@@ -123,7 +123,7 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 	if joinsWorker := l.Session.IsLocal() && !l.Session.LacksWorker(); joinsWorker && o.from.Line != nil {
 		fitJobsFlag(l.Jobs[0], o)
 	}
-	hints := previewJobs(ctx, l)
+	hints := previewJobs(ctx, a, l)
 	if err := l.PrepareMachines(ctx); err != nil {
 		return err
 	}
@@ -161,8 +161,8 @@ func fitJobsFlag(j *submit.Job, o submitOptions) {
 }
 
 // previewJobs gives the jobs the warnings of their plans, and returns what to say of those that start without the checkpoints
-// of an earlier job.
-func previewJobs(ctx context.Context, l *launch.Launch) map[*submit.Job]*volleyv1.Finding {
+// of an earlier job. It tells of the finished work that they repeat.
+func previewJobs(ctx context.Context, a *app, l *launch.Launch) map[*submit.Job]*volleyv1.Finding {
 	hints := map[*submit.Job]*volleyv1.Finding{}
 	for _, j := range l.Jobs {
 		if !j.Reuses() {
@@ -170,12 +170,15 @@ func previewJobs(ctx context.Context, l *launch.Launch) map[*submit.Job]*volleyv
 			continue
 		}
 		mayHaveHints := j.Spec.GetCheckpoint() != nil || len(j.Spec.GetProvenance().GetWatched()) > 0 || len(j.Spec.GetDependsOn()) > 0
-		if !mayHaveHints {
-			continue
-		}
 		plan, err := l.Preview(ctx, j)
 		if err != nil {
 			continue // the submit reports it
+		}
+		if text := repeatedWorkText(plan, j.Spec); text != "" {
+			fmt.Fprintln(a.err, render.Clean(j.Spec.GetName()), text)
+		}
+		if !mayHaveHints {
+			continue
 		}
 		if plan.Details.GetChanged() > 0 {
 			hints[j] = earlierCheckpointHint(ctx, l.Session, j.Spec, j.Size, "it", "")

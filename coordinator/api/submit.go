@@ -291,6 +291,9 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 		finding.AddToSpec(spec, plan.GetWarnings()...)
 	case req.GetReuse():
 		err = s.planner.AddReuse(ctx, op, p)
+		if err == nil && spec.GetSpace().GetSweep().GetAsWritten() != nil { // the plan may have given it other points
+			spec.NextInScoreGroup, err = jobspec.FindScoreGroups(spec)
+		}
 	default:
 		err = planner.CompleteProvenance(ctx, s.engine, spec)
 	}

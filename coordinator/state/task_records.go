@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sort"
 	"strings"
+	"time"
 
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/finding/legacy"
@@ -375,6 +376,23 @@ func (t *taskRecords) AddSucceeded(set *sharding.Set, block uint64, takenOver bo
 			set.Add(block<<chunkBits + uint64(k))
 		}
 	}
+}
+
+// TimeOfSucceeded counts the tasks of a block that are in the set and have a result, and sums the times of the attempts
+// that gave these.
+func (t *taskRecords) TimeOfSucceeded(tasks *sharding.Set, block uint64) (count uint64, sum time.Duration) {
+	c := t.chunks[block]
+	if c == nil {
+		return 0, 0
+	}
+	for k := range c.recs {
+		p := c.recs[k].phase()
+		if hasResult := p == phaseSucceeded || p == phaseReused; hasResult && tasks.Contains(block<<chunkBits+uint64(k)) {
+			count++
+			sum += time.Duration(unpackDuration(c.recs[k].duration)) * time.Microsecond
+		}
+	}
+	return count, sum
 }
 
 // RemoveStoppedEarly removes the tasks of a block from the set that the job's stop rule has ended.

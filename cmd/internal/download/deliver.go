@@ -71,6 +71,7 @@ func Deliver(ctx context.Context, d Delivery, id string) (*Report, error) {
 	}
 	req := delivery.Request{Dir: project.dir, Job: job.GetJob(), Watched: files.listWatched(single), Restores: d.Restores}
 	req.LedgerName = delivery.LedgerNameOf(job.GetSpec())
+	req.TrialsKey = delivery.TrialsKeyOf(job.GetSpec())
 	for _, path := range single {
 		if f := files.describe(path, d, project); len(d.Names) == 0 || provenance.Ignores(d.Names, f.GetName()) {
 			req.Files = append(req.Files, f)

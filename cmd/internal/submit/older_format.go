@@ -84,6 +84,9 @@ func dropNewDefaultsOf(spec *volleyv1.JobSpec, defaults []jobfile.EditionSetting
 	if isDefault("spareLoaders") {
 		spec.SpareLoaders = false
 	}
+	if isDefault("reuse.byContent") {
+		dropByContent(spec)
+	}
 	if isDefault("renewAnswers") {
 		spec.RenewsAnswers = false
 	}
@@ -110,4 +113,16 @@ func dropNewDefaultsOf(spec *volleyv1.JobSpec, defaults []jobfile.EditionSetting
 		warnings = append(warnings, olderClusterWarning("multiNode.shareFiles", "the ranks do not share their files"))
 	}
 	return warnings
+}
+
+func dropByContent(spec *volleyv1.JobSpec) {
+	if spec.Provenance != nil {
+		spec.Provenance.ByContent = false
+	}
+	for _, w := range spec.GetProvenance().GetWatched() {
+		w.CodeDigest = nil
+	}
+	for _, in := range spec.GetInputs() {
+		in.CodeDigest = nil
+	}
 }

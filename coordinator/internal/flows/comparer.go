@@ -28,6 +28,7 @@ import (
 	"github.com/volley-batch/volley/internal/text/spelling"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // comparer finds out which steps of a new flow differ from those of the run that it continues.
@@ -43,6 +44,8 @@ type comparer struct {
 	isOfOtherCopy bool
 	// repairs caches findRepairs.
 	repairs map[string]bool
+	// repeatedByStep has the edited steps by name. A value without a count stands for the whole job of its step.
+	repeatedByStep map[string]*volleyv1.RepeatedWork
 
 	hasFoundChange bool
 	// err voids the comparison.
@@ -255,6 +258,9 @@ func (c *comparer) compareFact(ctx context.Context, n int, now *volleyv1.JobSpec
 	switch {
 	case len(own) > 0:
 		c.hasFoundChange = true
+		if slices.ContainsFunc(own, func(edit string) bool { return slices.Contains(edits, edit) }) {
+			c.repeatedByStep[c.earlier.run.Graph.Names[n]] = &volleyv1.RepeatedWork{}
+		}
 		return flow.Difference{Reason: render.FirstNames(own)}
 	case isAccepted, outcome.GetJob() == 0:
 		return flow.Difference{}
@@ -302,6 +308,9 @@ func (c *comparer) askPlanner(ctx context.Context, n int, written *volleyv1.JobS
 	if mayPass(err) {
 		c.err = err
 	}
+	if isFact := c.keepsFacts && c.isSameDay; plan.GetRepeated() != nil && !isFact {
+		c.repeatedByStep[c.earlier.run.Graph.Names[n]] = plan.GetRepeated()
+	}
 	switch reasons := render.FirstNames(plan.GetReasons()); {
 	case err != nil:
 		return status.Convert(err).Message(), ""
@@ -314,7 +323,7 @@ func (c *comparer) askPlanner(ctx context.Context, n int, written *volleyv1.JobS
 
 // tasksOf returns the parts of a stored spec that say which tasks it has and which is the best, without the records of a map.
 func tasksOf(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
-	tasks := &volleyv1.JobSpec{Space: spec.GetSpace(), ArrayIndexes: spec.GetArrayIndexes(), Metric: spec.GetMetric(), JobInputs: spec.GetJobInputs()}
+	tasks := &volleyv1.JobSpec{Space: sharding.SpaceAsWritten(spec.GetSpace()), ArrayIndexes: spec.GetArrayIndexes(), Metric: spec.GetMetric(), JobInputs: spec.GetJobInputs()}
 	if m := spec.GetSpace().GetMap(); m != nil {
 		tasks.Space = &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: &volleyv1.Map{Over: m.GetOver()}}}
 	}

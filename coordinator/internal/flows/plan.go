@@ -39,7 +39,7 @@ func Plan(ctx context.Context, c Config, req *volleyv1.SubmitJobRequest) (*journ
 		beginning.Day, spec.Flow.Day = day, day.String()
 	}
 	out := &volleyv1.PlanJobResponse{Total: uint64(len(graph.Names)), KnowsProvenance: true}
-	comparison := &comparer{Config: c, req: req, values: newValueReader(c)}
+	comparison := &comparer{Config: c, req: req, values: newValueReader(c), repeatedByStep: map[string]*volleyv1.RepeatedWork{}}
 	comparison.keepsFacts = isForDay(spec) || slices.ContainsFunc(spec.GetFlow().GetSteps(), usesDay)
 	if req.GetReuse() && (spec.GetFiring() == nil || spec.GetRunLink().GetContinues() != 0) {
 		comparison.continueEarlier(ctx, &beginning, out)
@@ -57,6 +57,9 @@ func Plan(ctx context.Context, c Config, req *volleyv1.SubmitJobRequest) (*journ
 	run, reasons := graph.Begin(beginning)
 	out.Reasons = append(out.Reasons, describeRepeats(beginning, graph.Names, run, reasons)...)
 	out.Reasons = append(out.Reasons, describeRepeatedTasks(ctx, comparison, run)...)
+	if !beginning.IsNewDay {
+		out.Repeated = findRepeatedWork(ctx, comparison, graph, reasons)
+	}
 	if err := cmp.Or(comparison.err, comparison.values.err); err != nil {
 		return nil, nil, request.ToStatus(err)
 	}

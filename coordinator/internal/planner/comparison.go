@@ -75,15 +75,22 @@ func (c *comparison) sharesFilesWith(j *earlierJob) bool {
 		return true
 	}
 	p := c.Spec.GetProvenance()
-	return j.verdict.WroteOutputs || sameCommand(c.Spec, earlier) && (len(p.GetOutputs()) > 0 ||
+	return j.verdict.WroteOutputs || c.runsCommandsOf(j) && (len(p.GetOutputs()) > 0 ||
 		slices.ContainsFunc(p.GetWatched(), func(w *volleyv1.WatchedPath) bool { return w.GetMayWrite() && len(w.GetDigest()) > 0 }))
 }
 
 // writesSameFilesAs reports whether a point of a job that shares files with the new one has written those that
 // it would write now.
 func (c *comparison) writesSameFilesAs(j *earlierJob) bool {
-	return j.verdict.WroteOutputs || sameCommand(c.Spec, j.Spec)
+	return j.verdict.WroteOutputs || c.runsCommandsOf(j)
 }
+
+// runsCommandsOf reports whether a point that both jobs have is started in the same way.
+func (c *comparison) runsCommandsOf(j *earlierJob) bool {
+	return j.matcher != nil || sameCommand(c.Spec, j.Spec)
+}
+
+func (c *comparison) hasOtherName(j *earlierJob) bool { return j.Spec.GetName() != c.Spec.GetName() }
 
 // overwrittenReason is the reason of a plan for results whose files are gone, with their number.
 func (c *comparison) overwrittenReason() string {
@@ -102,6 +109,10 @@ func (c *comparison) workKeyOf(j *earlierJob) (workKey, error) {
 		space = append(space, point...)
 	}
 	space = append(space, indexlist.Format(j.Spec.GetArrayIndexes())...)
+	if j.matcher != nil { // its points mean other commands than those of a job with the same space
+		command := sharding.JobIdentity(reuse.WithTemplatesOf(&volleyv1.JobSpec{}, j.Spec))
+		space = append(space, command[:]...)
+	}
 	program := c.program
 	if !c.keepDone { // with keepDone any program counts
 		program = j.program
@@ -126,7 +137,7 @@ func (c *comparison) workIdentity(p *points.Points, i uint64, id sharding.ID) sh
 
 // isWorkOf reports whether every position means the same in e as in the new job.
 func (c *comparison) isWorkOf(e *earlierWork) bool {
-	if sharding.IsAdaptive(c.Spec) {
+	if sharding.IsAdaptive(c.Spec) || e.matcher != nil {
 		return false
 	}
 	return c.Size() == e.size && c.program == e.program && c.hasTasksOf(e.spec)
@@ -150,6 +161,18 @@ func (c *comparison) each(ctx context.Context, p *points.Points, f func(i uint64
 		f(i, id)
 	}
 	return nil
+}
+
+// eachEarlier is each for the points of earlier work. A trial has the identity of the point with which the new job runs
+// the same, and is left out if there can be none.
+func (c *comparison) eachEarlier(ctx context.Context, e *earlierWork, theirs *points.Points, f func(i uint64, id sharding.ID)) error {
+	if e.matcher == nil {
+		return c.each(ctx, theirs, f)
+	}
+	for i, point := range trialsAsPoints(ctx, theirs, e.matcher) {
+		f(i, sharding.ParamsIdentity(point))
+	}
+	return ctx.Err()
 }
 
 // workKey identifies what the indexes of a job mean. Thousands of jobs with one

@@ -56,7 +56,11 @@ func differences(now *volleyv1.JobSpec, before *earlierJob, byRecord bool) (out 
 		return nil
 	}
 	since := fmt.Sprintf("since job %d", before.ID)
-	if !slices.Equal(now.GetCommand(), before.Spec.GetCommand()) || now.GetRun() != before.Spec.GetRun() {
+	templates := before.Spec
+	if before.matcher != nil { // they are compared trial by trial
+		templates = now
+	}
+	if !slices.Equal(now.GetCommand(), templates.GetCommand()) || now.GetRun() != templates.GetRun() {
 		out = append(out, spelling.For(now).Command()+" changed "+since)
 	}
 	if now.GetWorkdir() != reuse.WorkdirAfterMove(before.Spec, now) {
@@ -74,7 +78,7 @@ func differences(now *volleyv1.JobSpec, before *earlierJob, byRecord bool) (out 
 		out = append(out, "loginEnv changed "+since)
 	}
 	env := map[string]string{}
-	for _, e := range sharding.IdentityEnv(before.Spec) {
+	for _, e := range sharding.IdentityEnv(templates) {
 		env[e.GetName()] = e.GetValue()
 	}
 	for _, e := range sharding.IdentityEnv(now) {
@@ -86,7 +90,7 @@ func differences(now *volleyv1.JobSpec, before *earlierJob, byRecord bool) (out 
 		}
 		delete(env, e.GetName())
 	}
-	for _, e := range sharding.IdentityEnv(before.Spec) {
+	for _, e := range sharding.IdentityEnv(templates) {
 		if _, ok := env[e.GetName()]; ok {
 			out = append(out, spelling.For(now).Variable(shellenv.NameForUsers(e.GetName()))+" was removed "+since)
 		}

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package planner decides which results, rows and checkpoints a new job takes from earlier jobs of its
-// name. It matches points and records; package reuse says whether an earlier job's inputs still count.
+// project. It matches points and records; package reuse says whether an earlier job's inputs still count.
 // Only the caller's own jobs are compared, since anybody can submit a job of any name. A change that concerns single
 // tasks drops only their results (dropStale in stale_tasks.go).
 //
@@ -21,6 +21,19 @@
 //
 // A job with another metric or more outputs reuses results too: their logs and files are read again, through
 // [TaskReader] (rereadResults in reread.go). A plan then waits for nodes, and a submit for the upload of those outputs.
+//
+// # Trials
+//
+// With Provenance.by_content or accept, a sweep also compares the jobs that have run one of its commands under another name
+// or from other templates (findJobsWithSharedTrials in shared_trials.go). Their trials are translated into points of the new
+// job, and all that follows matches points as for any job. A job that shares no trial stays another program, so that what it
+// has overwritten is noticed. Nothing about trials is stored, so the results of all releases are found.
+//
+// A search begins with the trials in its space (beginSearch in search_start.go). An adaptive one gets them as drawn points.
+// Workers compute the points of the others, so the plan replaces their sweep by one with start points, and keeps the user's in
+// Sweep.as_written.
+//
+// A preview says what finished work the job repeats (findRepeatedWork in repeated_work.go). For that it may plan a sweep twice.
 //
 // # Maps
 //

@@ -33,6 +33,8 @@ type earlierWork struct {
 	size    uint64
 	// drawnPoints are those of an adaptive sweep. They hold for all its jobs, too.
 	drawnPoints []string
+	// matcher is that of its jobs.
+	matcher *sharding.TrialMatcher
 	// adjusted is set if spec was modified, see withOpened and withWritten.
 	adjusted bool
 	runs     []doneRun
@@ -138,6 +140,8 @@ type earlierJob struct {
 	changes string
 	// drawnPoints are those of an adaptive sweep.
 	drawnPoints []string
+	// matcher is nil unless it shares trials with the new job, and fills its points into other templates.
+	matcher *sharding.TrialMatcher
 	// sharesProject is what provenance.HomeFinder says of it and the new job.
 	sharesProject bool
 	// keptDone is set if it was submitted with keep_done.

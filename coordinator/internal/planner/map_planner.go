@@ -295,7 +295,7 @@ func layoutOfManifest(ctx context.Context, m *volleyv1.Map, set *dataset.Set) *s
 // set in it, for comparisons.
 func submittedSpace(spec *volleyv1.JobSpec) *volleyv1.Space {
 	if points.DataOf(spec) == nil {
-		return spec.GetSpace()
+		return sharding.SpaceAsWritten(spec.GetSpace())
 	}
 	space := spaceWithoutRows(spec)
 	space.GetMap().Data.Layout, space.GetMap().Data.Tasks = nil, 0

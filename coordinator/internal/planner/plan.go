@@ -26,6 +26,10 @@ type plan struct {
 	sourcesOmitted bool // more than maxSourceRuns were found
 	// drawnPoints are those with which an adaptive sweep begins.
 	drawnPoints []string
+	// earlier are the jobs that it has compared, the newest first.
+	earlier []*earlierJob
+	// awaitsDependency says that a job on which the new one depends has yet to produce its results.
+	awaitsDependency bool
 	// records is set for a map with Map.data that reuses some.
 	records *recordReuse
 	// runReasons has the tasks that have to run, by reason; nil: nobody asks.

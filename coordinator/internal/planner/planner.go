@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/inputtree"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/stoprule"
 	"github.com/volley-batch/volley/internal/text/finding"
@@ -39,7 +41,7 @@ const (
 
 const succeeded = volleyv1.JobState_JOB_STATE_SUCCEEDED
 
-// Planner compares a new job with the earlier jobs of its name, to reuse their
+// Planner compares a new job with earlier jobs, to reuse their
 // results and checkpoints. It is safe for concurrent use.
 type Planner struct {
 	// MaxPoints is maxReuse and MaxTaskGroups is maxTaskGroups. Tests lower them before the first plan.
@@ -69,11 +71,18 @@ func New(eng request.Engine, cache *points.Cache, outputs *jobresults.OutputStor
 
 // Preview says what a submit of a job would reuse, and why the rest would run.
 func (pl *Planner) Preview(ctx context.Context, p *points.Points, keepDone bool) (*volleyv1.PlanJobResponse, error) {
+	written := inputtree.ShallowCopy(p.Spec)
+	if p.Space() != nil { // a sweep may be planned twice
+		written.Provenance = proto.CloneOf(p.Spec.GetProvenance())
+	}
 	out, err := pl.planReuse(ctx, p, nil, keepDone, false)
 	if err != nil {
 		return nil, err
 	}
-	return out.response, nil
+	if !keepDone {
+		out.response.Repeated, err = findRepeatedWork(ctx, pl, written, out)
+	}
+	return out.response, err
 }
 
 // AddReuse enters in a submit, and in its spec, the results, rows and checkpoints that the job takes
@@ -144,6 +153,8 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 	if err != nil {
 		return nil, err
 	}
+	out.earlier = jobs
+	out.awaitsDependency = slices.ContainsFunc(p.Spec.GetProvenance().GetUpstream(), (*volleyv1.Upstream).GetPending)
 	if forSubmit {
 		defer markWrittenByDependencies(now.facts)
 	}
@@ -270,7 +281,7 @@ func (pl *Planner) planPoints(ctx context.Context, out *plan, now *comparison, j
 	if err != nil {
 		return err
 	}
-	if err := adoptDrawnPoints(ctx, out, now, before); err != nil {
+	if err := beginSearch(ctx, pl, out, now, before); err != nil {
 		return err
 	}
 	same, size := slices.IndexFunc(before, now.isWorkOf), now.Size()
@@ -311,10 +322,14 @@ func noteReuseInTask(plan *volleyv1.PlanJobResponse, now *comparison) {
 	}
 }
 
-// listEarlierJobs returns the caller's jobs of the same name and project, newest first, and says
-// in the plan which of them is live. It completes now, and the provenance in its spec.
+// listEarlierJobs returns the caller's jobs of the same name and project, and those that share trials with the new one,
+// newest first. It says in the plan which of them is live. It completes now, and the provenance in its spec.
 func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *plan) (jobs []*earlierJob, err error) {
 	who := request.RightsOf(ctx)
+	matchers, err := findJobsWithSharedTrials(ctx, pl, now)
+	if err != nil {
+		return nil, err
+	}
 	if err := pl.engine.View(ctx, func(st *state.State) {
 		now.byRecord = sharding.TracksRecords(now.Spec) && !hasTaskDependents(st, who, now.Spec.GetName())
 		now.facts = newJobFacts(st, who, now.Spec)
@@ -327,11 +342,16 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 		home := homes.HomeOf(now.Spec)
 		now.freshRun = home.FreshRun
 		now.outerRunsEachTime = home.WantsNewLook
-		for _, id := range comparableJobs(st, who, now.Spec.GetName()) {
+		now.facts.SharesTrialsWith = map[uint64]bool{}
+		ids := slices.AppendSeq(comparableJobs(st, who, now.Spec.GetName()), maps.Keys(matchers))
+		slices.Sort(ids)
+		for _, id := range slices.Backward(slices.Compact(ids)) {
 			j := st.Job(id)
-			if !sourceRules.Decide(sourceCase{now.Spec, id, j.Spec, isOnlySource && !attempts[id], id < now.freshRun}).Then {
+			matcher, sharesTrials := matchers[id]
+			if j == nil || !sourceRules.Decide(sourceCase{now.Spec, id, j.Spec, isOnlySource && !attempts[id], id < now.freshRun, sharesTrials}).Then {
 				continue
 			}
+			now.facts.SharesTrialsWith[id] = matcher != nil
 			e := &earlierJob{
 				Progress: jobresults.Progress{
 					ID: id, Size: j.Size, Spec: j.Spec, Blocks: j.Blocks(), Live: j.Live(), Succeeded: j.HasAllResults(),
@@ -339,7 +359,7 @@ func (pl *Planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 					OtherStopRule: stoprule.Of(j.Spec) != stoprule.Of(now.Spec),
 				},
 				facts: factsOf(st, j), counts: j.Counts(), keptDone: j.KeptDone, hasFailedRecords: j.RecordCounts().GetFailed() > 0,
-				mayHaveFiles: jobresults.MayHaveFiles(j), sharesProject: homes.ShareProject(j.Spec, now.Spec),
+				mayHaveFiles: jobresults.MayHaveFiles(j), sharesProject: homes.ShareProject(j.Spec, now.Spec), matcher: matcher,
 			}
 			e.facts.IsKeptDespiteEdits = attempts[id]
 			if sharding.IsAdaptive(j.Spec) {
@@ -414,6 +434,7 @@ func (pl *Planner) loadEarlierWork(ctx context.Context, now *comparison, jobs []
 			if e == nil {
 				e = newEarlierWork(k.program, j.Spec, j.Size)
 				e.adjusted, e.drawnPoints = j.adjusted, j.drawnPoints
+				e.matcher = j.matcher
 				kinds[k], list = e, append(list, e)
 			}
 			e.add(j, now.keepDone)
@@ -576,7 +597,7 @@ func (pl *Planner) compare(ctx context.Context, p *plan, now *comparison, before
 			continue // written by another version; cannot be compared
 		}
 		theirs.Close()
-		if err := now.each(ctx, theirs, func(i uint64, id sharding.ID) {
+		if err := now.eachEarlier(ctx, e, theirs, func(i uint64, id sharding.ID) {
 			seen, ok := had[id]
 			if !ok {
 				return
@@ -690,7 +711,7 @@ func (pl *Planner) dropOverwritten(ctx context.Context, p *plan, now *comparison
 			continue // written by another version; cannot be compared
 		}
 		theirs.Close()
-		if err := now.each(ctx, theirs, func(i uint64, id sharding.ID) {
+		if err := now.eachEarlier(ctx, e, theirs, func(i uint64, id sharding.ID) {
 			if job := e.jobOf(i); job > finishedBy[id] {
 				finishedBy[id] = job
 			}

@@ -155,7 +155,7 @@ func markWrittenByDependencies(now *reuse.Job) {
 // judgeEarlierJobs returns those jobs of a name that are of the new job's project and may matter, each with its verdict.
 func judgeEarlierJobs(now *comparison, jobs []*earlierJob, out *plan) []*earlierJob {
 	p := now.Spec.GetProvenance()
-	newest := jobs[0]
+	newest := jobs[0] // those of other names are all of the project
 	jobs = jobsOfProject(now, jobs)
 	if len(jobs) == 0 {
 		out.response.Warnings = append(out.response.Warnings, finding.NameOfOtherProject.New(newest.Spec.GetSubmitDir(), fmt.Sprintf(
@@ -184,6 +184,11 @@ func judgeEarlierJobs(now *comparison, jobs []*earlierJob, out *plan) []*earlier
 	}
 	for i, j := range jobs {
 		j.takeVerdict(now, verdicts[i])
+	}
+	// What differs in a job of another name was no edit of this one.
+	jobs = slices.DeleteFunc(jobs, func(j *earlierJob) bool { return now.hasOtherName(j) && !j.verdict.Same })
+	if len(jobs) == 0 {
+		return nil
 	}
 	askForProbe(out.response, now, jobs)
 	out.response.Warnings = slices.Concat(out.response.Warnings, jobs[0].verdict.Warnings)
@@ -216,7 +221,15 @@ func judgeAll(now *comparison, jobs []*earlierJob, facts []*reuse.Job, out *plan
 		out.response.Warnings = append(out.response.Warnings, finding.AcceptIgnored.New("", spelling.For(now.Spec).Option(spelling.Accept)+" is ignored: a job that this one depends on has not succeeded yet"))
 		return verdicts
 	}
-	p.AcceptedJobs = reuse.JobsToAccept(facts, verdicts, func(j *reuse.Job) bool {
+	var ownFacts []*reuse.Job // two jobs with one command may be meant to differ in their files
+	var ownVerdicts []reuse.Verdict
+	for i, j := range jobs {
+		if !now.hasOtherName(j) {
+			ownFacts = append(ownFacts, facts[i])
+			ownVerdicts = append(ownVerdicts, verdicts[i])
+		}
+	}
+	p.AcceptedJobs = reuse.JobsToAccept(ownFacts, ownVerdicts, func(j *reuse.Job) bool {
 		return now.earlier[j.ID].InputsChanged || !now.earlier[j.ID].hasPairsOf(now) || !now.earlier[j.ID].sharesProject
 	})
 	if len(p.GetAcceptedJobs()) == 0 {

@@ -14,7 +14,7 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// sourceCase is one of the caller's earlier jobs with the name of the new one.
+// sourceCase is one of the caller's earlier jobs with the name or some trials of the new one.
 type sourceCase struct {
 	now     *volleyv1.JobSpec
 	id      uint64
@@ -23,6 +23,8 @@ type sourceCase struct {
 	isOfOtherRun bool
 	// precedesFreshRun says that it is older than comparison.freshRun.
 	precedesFreshRun bool
+	// sharesTrials says that it has run a command that the new job would run too.
+	sharesTrials bool
 }
 
 // sourceRules say whether such a job is compared with the new one at all.
@@ -30,7 +32,7 @@ var sourceRules = reuse.Rules[sourceCase, bool]{
 	// A flow has no tasks of its own. Its steps are jobs with other names.
 	{Name: "flow", When: func(c sourceCase) bool { return c.earlier.GetFlow() != nil }, Then: false},
 	// What `ffmpeg … {stem}.mp3` has done must not be kept for `ffmpeg … {stem}.ogg`.
-	{Name: "other-line", When: func(c sourceCase) bool { return provenance.AreOtherLines(c.now, c.earlier) }, Then: false},
+	{Name: "other-line", When: func(c sourceCase) bool { return !c.sharesTrials && provenance.AreOtherLines(c.now, c.earlier) }, Then: false},
 	// The rows of a map that grows mean something else than those of one that does not.
 	{Name: "other-kind-of-map", When: func(c sourceCase) bool { return grows(c.earlier) != grows(c.now) }, Then: false},
 	// Records that belong to a day are not those of another day, however equal they look.
@@ -104,7 +106,8 @@ func (c newestJobCase) needsOlderVerdicts() bool {
 
 func (c newestJobCase) hasOtherTasks() bool {
 	j := c.jobs[0]
-	return j.Size != c.now.Size() || !proto.Equal(j.Spec.GetSpace(), c.now.Spec.GetSpace()) || !sharding.HaveSameIndexes(j.Spec, c.now.Spec)
+	hasOtherSpace := j.Size != c.now.Size() || !proto.Equal(j.Spec.GetSpace(), c.now.Spec.GetSpace())
+	return hasOtherSpace || j.matcher != nil || !sharding.HaveSameIndexes(j.Spec, c.now.Spec)
 }
 
 func (c newestJobCase) lacksResults() bool {
@@ -123,6 +126,8 @@ type joinCase struct {
 var joinRules = reuse.Rules[joinCase, bool]{
 	// It ends with the task or the command that has submitted it, and delivers its files to another folder.
 	{Name: "live-job-of-other-copy", When: func(c joinCase) bool { return provenance.InDifferentCopies(c.live.Spec, c.now.Spec) }, Then: false},
+	// It only shares trials with the new job, whose name would find no results afterwards.
+	{Name: "live-job-is-written-otherwise", When: func(c joinCase) bool { return c.live.matcher != nil || c.now.hasOtherName(c.live) }, Then: false},
 	// Its results do not count, or those of some tasks or nodes do not.
 	{Name: "live-job-is-stale", When: joinCase.isStale, Then: false},
 	// Its unfinished tasks may yet read a file that has changed.

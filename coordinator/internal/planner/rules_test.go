@@ -5,6 +5,8 @@ package planner
 import (
 	"testing"
 
+	"google.golang.org/protobuf/encoding/prototext"
+
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
@@ -72,6 +74,7 @@ func TestRules(t *testing.T) {
 	in := func(dir, run string, marks ...string) *volleyv1.JobSpec {
 		return &volleyv1.JobSpec{SubmitDir: dir, Run: run, Provenance: &volleyv1.Provenance{Project: marks}}
 	}
+	aLine := &volleyv1.JobSpec{Run: "a", Provenance: &volleyv1.Provenance{NamedAfterScript: true}}
 	unchanged := func(*earlierJob) {}
 	aMap, twin := newTwins(t, unchanged)
 	aMap.Spec.Space = ofMap(daily, "").GetSpace()
@@ -88,6 +91,14 @@ func TestRules(t *testing.T) {
 		{decision{"comparable-job", true}, decideSource(inSeries(5), inSeries(5))},
 		{decision{"comparable-job", true}, decideSource(ofMap(daily, "2026-01-01"), ofMap(daily, "2026-01-01"))},
 
+		{decision{"comparable-job", true}, decide(sourceRules, sourceCase{now: aLine, earlier: &volleyv1.JobSpec{Run: "b"}, sharesTrials: true})},
+
+		{decision{"job-without-trials", false}, decide(otherNameRules, otherNameCase{aLine, ofMap(daily, "")})},
+		{decision{"step-or-scheduled-run", false}, decide(otherNameRules, otherNameCase{inSeries(1), aLine})},
+		{decision{"other-function-or-version", false}, decide(otherNameRules, otherNameCase{&volleyv1.JobSpec{Provenance: &volleyv1.Provenance{Version: "2"}}, aLine})},
+		{decision{"program-reads-job-name", false}, decide(otherNameRules, otherNameCase{in("/a", "echo $VOLLEY_JOB_NAME"), aLine})},
+		{decision{"may-have-trials", true}, decide(otherNameRules, otherNameCase{in("/a", "echo $VOLLEY_JOB_ID"), aLine})},
+
 		{decision{"new-job-without-project", true}, decideProject(in("/a", "x"), in("/b", "y", "b"))},
 		{decision{"same-project", true}, decideProject(in("/a", "x", "a", "git"), in("/b", "y", "b", "git"))},
 		{decision{"other-project", false}, decideProject(in("/a", "x", "a"), in("/b", "x", "b"))},
@@ -103,6 +114,8 @@ func TestRules(t *testing.T) {
 		{decision{"newest-has-all-results", true}, decideNewest(t, unchanged, &earlierJob{})},
 
 		{decision{"live-job-of-other-copy", false}, decideJoin(t, func(j *earlierJob) { j.Spec.SubmitDir = "/node/work/1/0.1" })},
+		{decision{"live-job-is-written-otherwise", false}, decideJoin(t, func(j *earlierJob) { j.Spec.Name = "other" })},
+		{decision{"live-job-is-written-otherwise", false}, decideJoin(t, func(j *earlierJob) { j.matcher = &sharding.TrialMatcher{} })},
 		{decision{"live-job-is-stale", false}, decideJoin(t, func(j *earlierJob) { j.verdict.Same = false })},
 		{decision{"live-job-is-stale", false}, decideJoin(t, func(j *earlierJob) { j.verdict.NodeChange = "one node had another package" })},
 		{decision{"live-job-may-differ", false}, decideJoin(t, func(j *earlierJob) { j.verdict.MayYetDiffer = true })},
@@ -136,5 +149,45 @@ func TestRules(t *testing.T) {
 		}
 		names = append(names, tt.rule)
 	}
-	ruletest.CheckRows(t, names)
+	ruletest.CheckRows(t, append(names, checkAdoptionRules(t)...))
+}
+
+// checkAdoptionRules returns the names of the rules that it has checked.
+func checkAdoptionRules(t *testing.T) (names []string) {
+	t.Helper()
+	const (
+		random     = "space: {sweep: {sampler: SAMPLER_RANDOM}} "
+		reseeded   = "space: {sweep: {sampler: SAMPLER_RANDOM seed: 1}} "
+		tpe        = "space: {sweep: {sampler: SAMPLER_TPE}} "
+		grid       = "space: {sweep: {sampler: SAMPLER_GRID}} "
+		withTrials = "space: {sweep: {sampler: SAMPLER_LIST as_written: {sampler: SAMPLER_RANDOM}}} "
+		byContent  = "provenance: {by_content: true} "
+		accept     = "provenance: {accept: true} "
+	)
+	parse := func(text string) *volleyv1.JobSpec {
+		spec := &volleyv1.JobSpec{}
+		if err := prototext.Unmarshal([]byte(text), spec); err != nil {
+			t.Fatal(err)
+		}
+		return spec
+	}
+	for _, tt := range []struct {
+		rule, now, earlier string
+		want               adoption
+	}{
+		{"tasks-are-paired", random + byContent + "depends_on: {type: DEPENDENCY_TYPE_N_TO_N}", grid, adoptsNothing},
+		{"same-adaptive-search", tpe, tpe, adoptsAll},
+		{"same-search-with-trials", random, withTrials, adoptsFinished},
+		{"any-trial", reseeded + byContent, tpe, adoptsFinished},
+		{"accepted-search", tpe + accept, random, adoptsFinished},
+		{"accepted-search", reseeded + accept, grid, adoptsFinished},
+		{"independent-search", reseeded + accept, random, adoptsNothing},
+		{"independent-search", tpe, random, adoptsNothing},
+	} {
+		if got := adoptionRules.Decide(adoptionCase{parse(tt.now), parse(tt.earlier)}); got.Name != tt.rule || got.Then != tt.want {
+			t.Errorf("%s after %s: got %s: %d, want %s: %d", tt.now, tt.earlier, got.Name, got.Then, tt.rule, tt.want)
+		}
+		names = append(names, tt.rule)
+	}
+	return names
 }

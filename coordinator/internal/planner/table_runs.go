@@ -96,7 +96,7 @@ func judgeTableRuns(ctx context.Context, blobs dataset.Blobs, now *comparison, j
 		r.job = findJobOfRun(jobs, r, described)
 		if r.job == nil {
 			r.setStandIn(math.MaxUint64-uint64(len(runs)), described, now.Spec)
-			if !sourceRules.Decide(sourceCase{now.Spec, r.job.ID, r.job.Spec, now.takesOnlyOwnAttempts, now.freshRun != 0}).Then {
+			if !sourceRules.Decide(sourceCase{now.Spec, r.job.ID, r.job.Spec, now.takesOnlyOwnAttempts, now.freshRun != 0, false}).Then {
 				continue
 			}
 			standIns = append(standIns, r)

@@ -19,7 +19,11 @@ func ListUsedInPlace(ctx context.Context, eng request.Engine, spec *volleyv1.Job
 	out := &volleyv1.PlanJobResponse{KnowsReads: state.MaxFormat() >= state.FormatReads}
 	if err := eng.View(ctx, func(st *state.State) {
 		homes := request.HomesOf(st, request.RightsOf(ctx))
-		for _, id := range comparableJobs(st, request.RightsOf(ctx), spec.GetName()) {
+		ids := comparableJobs(st, request.RightsOf(ctx), spec.GetName())
+		if len(spec.GetCommand()) > 0 || spec.GetRun() != "" { // the client says so for a sweep that is known by its trials
+			ids = append(ids, listJobsOfOtherNames(st, request.RightsOf(ctx), spec)...)
+		}
+		for _, id := range ids {
 			if homes.ShareProject(st.Job(id).Spec, spec) {
 				records = append(records, state.ReadsOf(st.Job(id))...)
 				check := st.Job(id).Spec.GetProvenance().GetNodeCheck()

@@ -216,8 +216,20 @@ func (p *Points) Known() uint64 {
 	return p.Size()
 }
 
-func (p *Points) sweepPoint(i uint64) (sharding.Point, error) {
+// Space is nil unless the job is a sweep.
+func (p *Points) Space() *sharding.Space { return p.space }
+
+// SetSweep replaces the sweep of the job, also in its spec, by one of the same size.
+func (p *Points) SetSweep(sweep *volleyv1.Sweep, space *sharding.Space) {
+	p.Spec.Space = &volleyv1.Space{Kind: &volleyv1.Space_Sweep{Sweep: sweep}}
+	p.space = space
+}
+
+// SweepPoint returns the point of a task of a sweep. That of a job without a space has no parameters.
+func (p *Points) SweepPoint(i uint64) (sharding.Point, error) {
 	switch {
+	case p.space == nil:
+		return sharding.Point{}, nil
 	case !sharding.IsAdaptive(p.Spec):
 		return p.space.At(i)
 	case i >= p.Known():
@@ -230,7 +242,7 @@ func (p *Points) sweepPoint(i uint64) (sharding.Point, error) {
 func (p *Points) Params(i uint64) string {
 	switch {
 	case p.space != nil:
-		if pt, err := p.sweepPoint(i); err == nil {
+		if pt, err := p.SweepPoint(i); err == nil {
 			return string(pt.AppendWritten(nil))
 		}
 	case p.shards != nil && i < p.shards.Len():
@@ -287,7 +299,7 @@ func (p *Points) SetDestinations(job string, c *volleyv1.Child) {
 	v := outputpaths.Values{Job: job, Index: c.GetIndex()}
 	switch {
 	case p.space != nil:
-		v.Point, _ = p.sweepPoint(p.PositionFrom(v.Index))
+		v.Point, _ = p.SweepPoint(p.PositionFrom(v.Index))
 	case p.outputs.OfRecords && p.Records != nil:
 		v.Point, _ = p.Records.Point(v.Index)
 	default:
@@ -307,7 +319,7 @@ func (p *Points) SetDestinations(job string, c *volleyv1.Child) {
 func (p *Points) OutputPaths(i uint64) (_ outputpaths.Paths, err error) {
 	v := outputpaths.Values{Job: "0", Index: p.IndexAt(i)} // only `to` can name the job
 	if p.space != nil {
-		if v.Point, err = p.sweepPoint(i); err != nil {
+		if v.Point, err = p.SweepPoint(i); err != nil {
 			return outputpaths.Paths{}, err
 		}
 	}
@@ -339,7 +351,7 @@ func hasManyRecords(s *volleyv1.Shard) bool { return s.GetRows() > 1 || s.GetByt
 func (p *Points) Identity(i uint64) (id sharding.ID, err error) {
 	switch {
 	case p.space != nil:
-		pt, err := p.sweepPoint(i)
+		pt, err := p.SweepPoint(i)
 		return sharding.ParamsIdentity(pt), err
 	case p.shards != nil:
 		switch {

@@ -11,6 +11,7 @@
 //	outputRules           Is a watched path one that the job has made? [FindOutputs] asks this beforehand.
 //	leftOutRules          Does a path never count?
 //	useRules              Can tasks have noticed that a named input differs?
+//	programRules          Was a Python file run, so that its comments do not count?
 //	packageRules          Does a changed package of an environment count?
 //	reusedResultRules     Does a path cast doubt on the results that the earlier job has only reused?
 //	evidenceRules         What tells the state of a path that the tasks have seen?

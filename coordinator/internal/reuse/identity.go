@@ -32,6 +32,15 @@ func commandIdentity(spec, now *volleyv1.JobSpec) sharding.ID {
 	return sharding.JobIdentity(rest)
 }
 
+// WithTemplatesOf returns a copy of an earlier spec with the command and variables of a new one, and all its own other fields.
+func WithTemplatesOf(earlier, now *volleyv1.JobSpec) *volleyv1.JobSpec {
+	out := inputtree.ShallowCopy(earlier)
+	out.Command = now.GetCommand()
+	out.Run = now.GetRun()
+	out.Env = now.GetEnv()
+	return out
+}
+
 // IdentifyProgram returns an id that is equal for two earlier jobs of a new one if their sharding.JobIdentity is.
 // It reads only the inputs in which they differ from the new job, and is never zero.
 func IdentifyProgram(now, earlier *Job) sharding.ID {

@@ -56,6 +56,9 @@ type Job struct {
 	// EnvironmentUsers are the jobs of any name that may have written into the environments of a new job. Only their
 	// specs and times are set.
 	EnvironmentUsers []*Job
+	// SharesTrialsWith is set for a new job. It has the ids of the jobs whose trials the caller matches by their filled-in
+	// commands, so that the command and variables as they are written do not count.
+	SharesTrialsWith map[uint64]bool
 
 	// The fields below are set when they are first needed. Spec must not be replaced afterwards.
 

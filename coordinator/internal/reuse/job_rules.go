@@ -96,7 +96,11 @@ func hasOtherJobInputs(p *pair) bool {
 }
 
 func hasOtherCommand(p *pair) bool {
-	return !p.acceptsEdits() && commandIdentity(p.job.Spec, p.now.Spec) != p.comparer.command
+	earlier := p.job.Spec
+	if p.now.SharesTrialsWith[p.job.ID] {
+		earlier = WithTemplatesOf(earlier, p.now.Spec)
+	}
+	return !p.acceptsEdits() && commandIdentity(earlier, p.now.Spec) != p.comparer.command
 }
 
 // overrideRules come last, and may replace the verdict of all others.

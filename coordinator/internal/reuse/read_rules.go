@@ -36,6 +36,8 @@ var useRules = Rules[fileCase, bool]{
 	{"former-litter", func(c fileCase) bool { return c.isUnopenedLitter(c.Name) }, false},
 	// Tasks get the same file, for another reason.
 	{"same-file-in-other-role", func(c fileCase) bool { return c.hasSameIdentity() && isExtra(c.Is) != isExtra(c.Was) }, false},
+	// The file was run by Python, which skips comments.
+	{"only-comments", fileCase.hasOnlyOtherComments, false},
 	// The record says nothing of a watched path, or of an input that may have been another in between.
 	{"no-changed-input", fileCase.hasSameIdentity, true},
 	// An environment counts by its packages: see packageRules.
@@ -149,6 +151,8 @@ var extraFileRules = Rules[fileCase, extraOutcome]{
 	{"litter", func(c fileCase) bool { return c.isUnopenedLitter(c.Name) }, extraIsNoChange},
 	// The identity of a record covers the files that it names, unless the program has used one before any record named it.
 	{"file-of-a-record", fileCase.countsWithRecord, extraIsNoChange},
+	// As for a named file.
+	{"only-comments-in-extra-file", fileCase.hasOnlyOtherComments, extraIsNoChange},
 	// A task has read it, or has looked where it is or was.
 	{"extra-file-was-used", func(c fileCase) bool { return c.showsUse(c.Change) }, extraIsChange},
 	// Nobody has seen what the tasks opened, as on macOS.

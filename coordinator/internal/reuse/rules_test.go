@@ -33,7 +33,7 @@ var kindsOfRules = map[string]*finding.Kind{"listed-litter-was-removed": finding
 func TestRules(t *testing.T) {
 	t.Parallel()
 	var names []string
-	for _, r := range slices.Concat(pathRows(), stateRows(), readRows(), inPlaceRows(), jobRows(), versionRows(), nodeRows(), otherCopyRows(), loginRows()) {
+	for _, r := range slices.Concat(pathRows(), stateRows(), readRows(), inPlaceRows(), jobRows(), versionRows(), nodeRows(), otherCopyRows(), loginRows(), commentRows()) {
 		names = append(names, r.rule)
 		t.Run(r.rule, func(t *testing.T) {
 			t.Parallel()

@@ -67,6 +67,8 @@ type Request struct {
 	Files []File
 	// LedgerName is that of LedgerNameOf; empty: the name of Job.
 	LedgerName string
+	// TrialsKey is that of TrialsKeyOf.
+	TrialsKey string
 	// Watched are the paths in the job's provenance that change by this delivery.
 	Watched []string
 	// Restores delivers even after a later job, or an edit.
@@ -99,7 +101,7 @@ type deliverer struct {
 
 // Deliver puts the files into the project. It may be repeated, and then changes only what is missing or differs.
 func Deliver(ctx context.Context, req Request) (out Outcome, _ error) {
-	l := ReadLedger(req.Dir, cmp.Or(req.LedgerName, req.Job.GetName()))
+	l := ReadSharedLedger(req.Dir, cmp.Or(req.LedgerName, req.Job.GetName()), req.TrialsKey)
 	if l.IsEmpty() && len(req.Files) == 0 {
 		return out, nil
 	}
@@ -126,7 +128,7 @@ func Deliver(ctx context.Context, req Request) (out Outcome, _ error) {
 	}
 	l.stored.CreatedAt = max(l.stored.CreatedAt, createdAt)
 	l.stored.Watched = slices.Compact(slices.Sorted(slices.Values(slices.Concat(l.stored.Watched, req.Watched))))
-	if err := l.write(); err != nil {
+	if err := cmp.Or(l.write(), l.writePointers()); err != nil {
 		return out, err
 	}
 	var group errgroup.Group

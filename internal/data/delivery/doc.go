@@ -16,6 +16,7 @@
 //
 // A [Ledger] has the digests of what the jobs of one name and folder have delivered. It lies in the nearest .volley and has
 // only relative paths, so it moves with the project. If it is lost, every file counts as the user's, which is the safe side.
+// Sweeps that share their trials under several names share one ledger: see [ReadSharedLedger].
 //
 // The loader of job files asks it about each file. One that is as it was delivered is left out. The exception is a file that
 // tasks got and have rewritten, as `sed -i` does, or that they append to. They still need it, so it is sent. Provenance.delivered

@@ -3,6 +3,7 @@
 package delivery
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -38,6 +39,8 @@ type Ledger struct {
 	// dir is the folder of the job file, at which the keys of Files begin.
 	dir, resolvedDir string
 	stateDir, path   string
+	// pointers are the files that lead other names to this ledger.
+	pointers []string
 	stored           storedLedger
 	// isUnchanged caches the answers of findUnchanged.
 	isUnchanged map[*entry]bool
@@ -49,6 +52,8 @@ type storedLedger struct {
 	Files     map[string]*entry `json:"files"`
 	// Watched is for Provenance.delivered.
 	Watched []string `json:"watched,omitempty"`
+	// SameAs is the name of the file beside this one that has the ledger. All other fields are empty then.
+	SameAs string `json:"sameAs,omitempty"`
 }
 
 type entry struct {
@@ -77,13 +82,32 @@ type version struct {
 }
 
 // ReadLedger returns that of the job or flow of this name in the folder dir. One that cannot be read is empty.
-func ReadLedger(dir, name string) *Ledger {
+func ReadLedger(dir, name string) *Ledger { return ReadSharedLedger(dir, name, "") }
+
+// ReadSharedLedger is ReadLedger for a job with the key of TrialsKeyOf. A name that has no ledger yet gets that of a job
+// with the same key, and keeps it from its first delivery on.
+func ReadSharedLedger(dir, name, trialsKey string) *Ledger {
 	resolved, _ := filepath.EvalSymlinks(dir)
 	resolved = cmp.Or(resolved, dir)
 	l := &Ledger{dir: dir, resolvedDir: resolved, stateDir: findStateDir(resolved), isUnchanged: map[*entry]bool{}}
 	place, _ := filepath.Rel(l.stateDir, resolved) // both are absolute
-	l.path = filepath.Join(l.stateDir, ledgersName, fmt.Sprintf("%.16x.json", sha256.Sum256([]byte(place+"\x00"+name))))
+	fileOf := func(name string) string {
+		return filepath.Join(l.stateDir, ledgersName, fmt.Sprintf("%.16x.json", sha256.Sum256([]byte(place+"\x00"+name))))
+	}
+	l.path = fileOf(name)
+	if trialsKey != "" {
+		ofKey := fileOf("\x00" + trialsKey)
+		l.pointers = []string{ofKey}
+		if !exists(l.path) && exists(ofKey) {
+			l.pointers = append(l.pointers, l.path)
+			l.path = ofKey
+		}
+	}
 	l.read()
+	if l.stored.SameAs != "" {
+		l.path = filepath.Join(filepath.Dir(l.path), filepath.Base(l.stored.SameAs))
+		l.read()
+	}
 	return l
 }
 
@@ -91,7 +115,7 @@ func (l *Ledger) read() {
 	l.stored = storedLedger{}
 	text, _ := os.ReadFile(l.path)
 	if err := json.Unmarshal(text, &l.stored); err != nil || l.stored.Files == nil {
-		l.stored = storedLedger{Files: map[string]*entry{}}
+		l.stored = storedLedger{Files: map[string]*entry{}, SameAs: l.stored.SameAs}
 	}
 	maps.DeleteFunc(l.stored.Files, func(_ string, e *entry) bool { return e == nil || len(e.Versions) == 0 })
 }
@@ -102,6 +126,17 @@ func (l *Ledger) write() error {
 		return err
 	}
 	return atomicfile.Write(l.path, text, 0o666)
+}
+
+// writePointers comes after the first write.
+func (l *Ledger) writePointers() error {
+	text, err := json.Marshal(storedLedger{SameAs: filepath.Base(l.path)})
+	for _, pointer := range l.pointers {
+		if known, _ := os.ReadFile(pointer); pointer != l.path && !bytes.Equal(known, text) {
+			err = cmp.Or(err, atomicfile.Write(pointer, text, 0o666))
+		}
+	}
+	return err
 }
 
 // findStateDir returns the nearest .volley if the user can write to it, and else the place for a new one.

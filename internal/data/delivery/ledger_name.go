@@ -3,10 +3,13 @@
 package delivery
 
 import (
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // placeholderRE matches what the loader of job files may spell otherwise than the user has.
@@ -20,4 +23,34 @@ func LedgerNameOf(spec *volleyv1.JobSpec) string {
 	}
 	command := spec.GetRun() + strings.Join(spec.GetCommand(), "\x00")
 	return spec.GetName() + "\x00" + placeholderRE.ReplaceAllString(command, "")
+}
+
+// TrialsKeyOf is equal for two sweeps with Provenance.by_content that differ only in their names, samplers and numbers.
+// They share their trials, so what one has delivered is no input of the other. A word such as "eval" among the values
+// may make a job that reads it. The key is empty for all other jobs.
+func TrialsKeyOf(spec *volleyv1.JobSpec) string {
+	sweep := sharding.SweepAsWritten(spec.GetSpace().GetSweep())
+	if sweep == nil || !spec.GetProvenance().GetByContent() || spec.GetStepOf() != nil {
+		return ""
+	}
+	words := sharding.WrittenNames(sweep)
+	values := slices.Clip(sweep.GetTable().GetCells())
+	for _, p := range sweep.GetParams() {
+		values = append(values, p.GetChoices().GetValues()...)
+	}
+	for _, v := range values {
+		words = append(words, "="+v.GetStringValue())
+	}
+	for _, v := range spec.GetEnv() {
+		if !strings.HasPrefix(v.GetName(), "VOLLEY_") { // the loader adds its own later
+			words = append(words, v.GetName()+"="+v.GetValue())
+		}
+	}
+	for _, config := range sweep.GetConfigFiles() {
+		words = append(words, config.GetPath())
+	}
+	words = append(words, "=", strconv.Itoa(len(spec.GetDependsOn())))
+	slices.Sort(words)
+	text := slices.Concat([]string{spec.GetRun()}, spec.GetCommand(), slices.Compact(words))
+	return placeholderRE.ReplaceAllString(strings.Join(text, "\x00"), "")
 }

@@ -54,12 +54,14 @@ func FindEdits(now, was *volleyv1.JobSpec) (edits []string) {
 func EditOfFile(name string) string { return name + " changed" }
 
 // ChangedInputs returns the files that a job names, and that an earlier job had with other content. Volley's own are
-// left out.
+// left out, and so are Python files with the same Input.code_digest.
 func ChangedInputs(now, was *volleyv1.JobSpec) []*volleyv1.Input {
 	isChanged := map[*volleyv1.Input]bool{}
 	for _, file := range inputdiff.Compare(now, was).Changes {
 		isNamed := inputdiff.IsNamed(file.Is) && file.Is.GetRole() != volleyv1.InputRole_INPUT_ROLE_INCIDENTAL
-		if isNamed && file.Was != nil && !bytes.Equal(sharding.InputIdentity(file.Is), sharding.InputIdentity(file.Was)) {
+		hasSameCode := len(file.Is.GetCodeDigest()) > 0 && bytes.Equal(file.Is.GetCodeDigest(), file.Was.GetCodeDigest())
+		isOther := file.Was != nil && !bytes.Equal(sharding.InputIdentity(file.Is), sharding.InputIdentity(file.Was))
+		if isNamed && isOther && !hasSameCode {
 			isChanged[file.Is] = true
 		}
 	}

@@ -27,7 +27,7 @@ func readLedger(spec *volleyv1.JobSpec, late *lateNames) *delivery.Ledger {
 	if isStep(spec, late) {
 		name = strings.TrimSuffix(spec.GetName(), path.Ext(spec.GetName()))
 	}
-	return delivery.ReadLedger(spec.GetSubmitDir(), name)
+	return delivery.ReadSharedLedger(spec.GetSubmitDir(), name, delivery.TrialsKeyOf(spec))
 }
 
 // newOwnFileFilter returns dataset.BuildOptions.IsOutput.

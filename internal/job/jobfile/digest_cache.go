@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/project"
+	"github.com/volley-batch/volley/internal/job/pycode"
 	"github.com/volley-batch/volley/internal/sys/filewriters"
 	"github.com/volley-batch/volley/internal/sys/netfs"
 	"github.com/volley-batch/volley/internal/sys/statcache"
@@ -23,11 +24,14 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// The statcache.Facts.Flags of a file. Its Mark is the secretsMark of the last secrets that were not found in it.
+// The statcache.Facts.Flags of a file. Its Mark is the secretsMark of the last secrets that were not found in it, and its
+// PartDigest is the pycode.Digest of a Python file.
 const (
 	readsIndex = 1 << iota
 	readsSize
 	hasPrivateKey
+	readsParams
+	readsJobName
 )
 
 const (
@@ -35,6 +39,8 @@ const (
 	maxKeyBytes = 8 << 10
 	// readBytes is the size of one read. It is above maxKeyBytes, so a key comes in one piece.
 	readBytes = 64 << 10
+	// maxCodeBytes is the size of the largest Python file whose comments are told from its code.
+	maxCodeBytes = 4 << 20
 )
 
 // digestCache reads each file of a project once for all questions about its content, and not at all while it is unchanged.
@@ -63,17 +69,31 @@ type hashedFile struct {
 	info   fs.FileInfo
 	digest []byte
 	flags  uint32
+	// codeDigest is nil unless it is Python.
+	codeDigest []byte
 }
 
-func (f hashedFile) input(name string) *volleyv1.Input {
-	return &volleyv1.Input{Path: name, Digest: f.digest, Size: f.info.Size(), Mode: uint32(f.info.Mode().Perm()), ModifiedMs: f.info.ModTime().UnixMilli()}
+func newHashedFile(info fs.FileInfo, facts statcache.Facts) hashedFile {
+	f := hashedFile{info: info, digest: facts.Digest[:], flags: facts.Flags}
+	if facts.PartDigest != [pycode.DigestSize]byte{} {
+		f.codeDigest = facts.PartDigest[:]
+	}
+	return f
+}
+
+func (f hashedFile) input(name string, byContent bool) *volleyv1.Input {
+	in := &volleyv1.Input{Path: name, Digest: f.digest, Size: f.info.Size(), Mode: uint32(f.info.Mode().Perm()), ModifiedMs: f.info.ModTime().UnixMilli()}
+	if byContent {
+		in.CodeDigest = f.codeDigest
+	}
+	return in
 }
 
 // hash returns the state of a file, of which info is a recent stat.
 func (d *digestCache) hash(ctx context.Context, abs string, info fs.FileInfo) (hashedFile, error) {
 	info = d.stats.Renew(abs, info)
 	if facts, ok := d.facts.Get(abs, statcache.StampOf(info)); ok {
-		return hashedFile{info: info, digest: facts.Digest[:], flags: facts.Flags}, nil
+		return newHashedFile(info, facts), nil
 	}
 	readAt := time.Now()
 	f, err := openForReading(abs)
@@ -85,24 +105,29 @@ func (d *digestCache) hash(ctx context.Context, abs string, info fs.FileInfo) (h
 		return hashedFile{}, err
 	}
 	hasWriter := filewriters.Exist(f)
-	facts, err := d.scan(ctx, f, info.Size())
+	facts, err := d.scan(ctx, f, info.Size(), filepath.Ext(abs) == ".py")
 	if err != nil {
 		return hashedFile{}, err
 	}
 	if !hasWriter {
 		d.facts.Put(abs, statcache.StampOf(info), readAt, facts)
 	}
-	return hashedFile{info: info, digest: facts.Digest[:], flags: facts.Flags}, nil
+	return newHashedFile(info, facts), nil
 }
 
 // scan reads a file that should have size bytes.
-func (d *digestCache) scan(ctx context.Context, f io.Reader, size int64) (facts statcache.Facts, _ error) {
+func (d *digestCache) scan(ctx context.Context, f io.Reader, size int64, isPython bool) (facts statcache.Facts, _ error) {
 	if d.buffer == nil {
 		d.buffer = make([]byte, readBytes)
 	}
 	hash := sha256.New()
 	var place sharding.PlaceScanner
-	n, err := io.CopyBuffer(io.MultiWriter(hash, &place), contextReader{ctx, io.LimitReader(f, size+1)}, d.buffer)
+	readers := []io.Writer{hash, &place}
+	var python bytes.Buffer
+	if isPython && size <= maxCodeBytes {
+		readers = append(readers, &python)
+	}
+	n, err := io.CopyBuffer(io.MultiWriter(readers...), contextReader{ctx, io.LimitReader(f, size+1)}, d.buffer)
 	if err != nil {
 		return facts, err
 	}
@@ -118,6 +143,15 @@ func (d *digestCache) scan(ctx context.Context, f io.Reader, size int64) (facts 
 	if use.GetSize() {
 		facts.Flags |= readsSize
 	}
+	if use.GetParams() {
+		facts.Flags |= readsParams
+	}
+	if use.GetJobName() {
+		facts.Flags |= readsJobName
+	}
+	if isPython && size <= maxCodeBytes {
+		facts.PartDigest = pycode.Digest(python.Bytes())
+	}
 	if size <= maxKeyBytes && bytes.Contains(d.buffer[:size], []byte("PRIVATE KEY-----")) {
 		facts.Flags |= hasPrivateKey
 	}
@@ -127,13 +161,15 @@ func (d *digestCache) scan(ctx context.Context, f io.Reader, size int64) (facts 
 // docExtensions are those of documentation, which mentions task variables without reading them.
 var docExtensions = []string{".md", ".rst"}
 
-// addPlaceUse notes whether the file with that name reads its task's index or the job's size.
+// addPlaceUse notes whether the file with that name reads its task's index or parameters, or the job's size or name.
 func (f hashedFile) addPlaceUse(name string, use *volleyv1.PlaceUse) {
-	if f.flags&(readsIndex|readsSize) == 0 || slices.Contains(docExtensions, strings.ToLower(filepath.Ext(name))) {
+	if f.flags&^hasPrivateKey == 0 || slices.Contains(docExtensions, strings.ToLower(filepath.Ext(name))) {
 		return
 	}
 	use.Index = use.GetIndex() || f.flags&readsIndex != 0
 	use.Size = use.GetSize() || f.flags&readsSize != 0
+	use.Params = use.GetParams() || f.flags&readsParams != 0
+	use.JobName = use.GetJobName() || f.flags&readsJobName != 0
 }
 
 // secretFinder looks for the values of a job's secrets in files.

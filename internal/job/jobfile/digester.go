@@ -22,6 +22,8 @@ import (
 type digester struct {
 	*projectDir
 	cache *digestCache
+	// byContent is Provenance.by_content.
+	byContent bool
 	// placeUse says whether any input reads its task's index or the job's size.
 	placeUse volleyv1.PlaceUse
 }
@@ -38,7 +40,7 @@ func (d *digester) digest(ctx context.Context, it *inputItem) error {
 	if err != nil {
 		return err
 	}
-	it.input = file.input(it.name)
+	it.input = file.input(it.name, d.byContent)
 	it.input.Link = filepath.ToSlash(it.link)
 	it.input.Identity = it.identity
 	if d.inPlace || it.kind == outsideFile || it.kind == linkedFile || file.info.Size() > d.o.FileBytes {

@@ -37,6 +37,7 @@ var editionRows = append([]editionRow{
 	{"map.grow.incremental", "true", isCrawl, `a row with "reuse": false is fetched in every run`},
 	{"cleanupAtBudget", "true", isFlowWithBudget, "the steps for a failure and for the end run after a stop at the budget"},
 	{"renewAnswers", "true", sendsRequestsThroughWorker, "a retry buys a new answer for a kept one that the program could not use"},
+	{"reuse.byContent", "true", anyJob, "a result is known by what ran, whatever the job's name and the comments in Python"},
 	{"submit.reuse", "true", anyJob, "volley submit reuses results"},
 	{"submit.start", "true", anyJob, "volley submit starts the job at once"},
 }, listWarningRows()...)
@@ -159,6 +160,7 @@ func expandEdition(job *node, keys []string) (added []EditionSetting) {
 		return nil
 	}
 	spellWarningsByKind(job.get("warnings"))
+	spellReuseAsMapping(job)
 	rows := slices.DeleteFunc(slices.Clone(editionRows), func(row editionRow) bool {
 		top, _, _ := strings.Cut(row.key, ".")
 		return !slices.Contains(keys, top) || !row.appliesTo(job)

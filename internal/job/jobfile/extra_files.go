@@ -241,7 +241,7 @@ func (f *extraFinder) readInput(ctx context.Context, file *extraFile) *volleyv1.
 	if err != nil || hashed.flags&hasPrivateKey != 0 {
 		return nil
 	}
-	input := hashed.input(file.name)
+	input := hashed.input(file.name, f.spec.GetProvenance().GetByContent())
 	input.Role = volleyv1.InputRole_INPUT_ROLE_EXTRA
 	return input
 }

@@ -441,7 +441,7 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string, variab
 	l.leftOut, l.programs = inputs.leftOut, programs
 	setStartDir(l.Spec, dir.dir, list)
 
-	d := digester{projectDir: dir, cache: openDigestCache(l.o, dir.dir)}
+	d := digester{projectDir: dir, cache: openDigestCache(l.o, dir.dir), byContent: l.Spec.GetProvenance().GetByContent()}
 	defer d.cache.save()
 	environments, others := splitEnvironments(list)
 	for _, it := range environments {

@@ -19,6 +19,11 @@ var reuseFields = []field[*volleyv1.Provenance]{
 		key: "version", typ: "text", doc: "Stands for what Volley cannot see, such as a database or a model behind an API. Another text runs all tasks again.", example: "version: labels-2026-03",
 		read: func(d *decoder, n *node, path string, p *volleyv1.Provenance) { p.Version, _ = d.text(n, path) },
 	},
+	{
+		key: "byContent", typ: "true | false", def: "false", example: "byContent: true",
+		doc:  "A result is known by what ran. A sweep takes the trials with the same filled-in command from all jobs of the project, a search begins with those in its ranges, and comments in Python are no change.",
+		read: func(d *decoder, n *node, path string, p *volleyv1.Provenance) { p.ByContent = d.boolean(n, path) },
+	},
 }
 
 func readReuse(d *decoder, n *node, path string, s jobSpec) {
@@ -49,4 +54,11 @@ func checkPathList(d *decoder, n *node, path string) {
 func forbidsReuse(root *node) bool {
 	n := root.get("reuse")
 	return n != nil && n.kind != kindMap && !new(decoder).boolean(n, "reuse")
+}
+
+// spellReuseAsMapping replaces `reuse: true` by an empty mapping, which means the same and can get keys.
+func spellReuseAsMapping(job *node) {
+	if n := job.get("reuse"); n != nil && n.kind != kindMap && !forbidsReuse(job) {
+		job.set("reuse", &node{kind: kindMap, src: n.src, line: n.line, col: n.col})
+	}
 }

@@ -221,13 +221,15 @@ func (w *pathWatcher) watchNamed(ctx context.Context, abs string, named *namedPa
 	}
 	if top != nil && top.Mode().IsRegular() && top.Size() <= w.o.FileBytes {
 		// A digester of its own, since data that mentions VOLLEY_INDEX does not read it.
-		file, d := &inputItem{abs: abs, name: name, kind: outsideFile}, digester{projectDir: w.projectDir, cache: w.cache}
+		file, d := &inputItem{abs: abs, name: name, kind: outsideFile}, digester{projectDir: w.projectDir, cache: w.cache, byContent: w.out.GetByContent()}
 		if d.digest(ctx, file) == nil { // else it is unreadable, or being written
 			watched.Digest, watched.FileSize = file.input.GetDigest(), new(file.input.GetSize())
+			watched.CodeDigest = file.input.GetCodeDigest()
 		}
 		if secrets := w.spec.GetSecrets(); len(secrets) > 0 && top.Size() <= maxSecretFileBytes && secretIn(secrets, abs) != "" {
 			if sum, size, err := digestWithoutSecrets(secrets, abs); err == nil {
 				watched.Digest, watched.FileSize = sum, &size
+				watched.CodeDigest = nil // it would tell of the secret
 			}
 		}
 	}

@@ -29,6 +29,8 @@ const (
 	Crowded
 	// Doubtful: it was opened in a shared folder, perhaps by an editor or another job.
 	Doubtful
+	// Executed: Python has run the file as a script or a module.
+	Executed
 )
 
 // The flags of Reads.gaps.

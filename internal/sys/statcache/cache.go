@@ -49,10 +49,14 @@ func (s Stamp) IsSettled(at time.Time) bool {
 	return at.Sub(time.Unix(0, s.Changed)) > tick
 }
 
+// PartDigestSize is in bytes.
+const PartDigestSize = 16
+
 // Facts are what is known of a file's content.
 type Facts struct {
 	Digest [sha256.Size]byte
 	// The caller says what these mean.
+	PartDigest  [PartDigestSize]byte
 	Flags, Mark uint32
 }
 

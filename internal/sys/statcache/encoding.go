@@ -12,8 +12,8 @@ import (
 // A cache file is the header, the entries, and the CRC-32 of all that. An entry is its path, a NUL byte and fixedBytes.
 // Change the header when the meaning of any fact changes.
 const (
-	header     = "volley file facts 2\n"
-	fixedBytes = sha256.Size + 4*8 + 3*4
+	header     = "volley file facts 3\n"
+	fixedBytes = sha256.Size + PartDigestSize + 4*8 + 3*4
 )
 
 var order = binary.LittleEndian
@@ -22,7 +22,7 @@ func encode(entries map[string]entry) []byte {
 	b := append(make([]byte, 0, len(entries)*2*fixedBytes), header...)
 	for path, e := range entries {
 		b = append(append(b, path...), 0)
-		b = append(b, e.facts.Digest[:]...)
+		b = append(append(b, e.facts.Digest[:]...), e.facts.PartDigest[:]...)
 		for _, n := range [...]uint64{uint64(e.stamp.Size), uint64(e.stamp.Modified), uint64(e.stamp.Changed), e.stamp.Inode} {
 			b = order.AppendUint64(b, n)
 		}
@@ -48,10 +48,11 @@ func decode(b []byte) map[string]entry {
 			return map[string]entry{}
 		}
 		fixed := b[at-fixedBytes : at]
-		n := fixed[sha256.Size:]
+		part := fixed[sha256.Size:]
+		n := part[PartDigestSize:]
 		entries[path] = entry{
 			stamp:   Stamp{Size: int64(order.Uint64(n)), Modified: int64(order.Uint64(n[8:])), Changed: int64(order.Uint64(n[16:])), Inode: order.Uint64(n[24:])},
-			facts:   Facts{Digest: [sha256.Size]byte(fixed), Flags: order.Uint32(n[32:]), Mark: order.Uint32(n[36:])},
+			facts:   Facts{Digest: [sha256.Size]byte(fixed), PartDigest: [PartDigestSize]byte(part), Flags: order.Uint32(n[32:]), Mark: order.Uint32(n[36:])},
 			usedDay: order.Uint32(n[40:]),
 		}
 	}

@@ -135,7 +135,7 @@ var (
 	NoPointsLeft = define(topicEarlierResults, &Kind{
 		Name:           "no-points-left",
 		Severity:       Info,
-		Meaning:        "An adaptive sweep has changed, but earlier jobs have drawn all its points.",
+		Meaning:        "A search has changed, but earlier jobs have drawn all its points.",
 		Remedy:         "raise sweep.points to search on, or use --fresh",
 		FunctionRemedy: "raise points= to search on, or use fresh=True",
 		PythonRemedy:   "raise sweep.points to search on, or use fresh=True",

@@ -30,6 +30,7 @@ const (
 	recordSearched   = "s" // the import system has listed a folder
 	recordWritten    = "w"
 	recordModule     = "i"
+	recordExecuted   = "c" // the code of a file was run, as a script or a module
 	recordAtStart    = "b" // a module that Python has loaded before the program began
 	recordGPULibrary = "g" // the folder of one that was imported
 	recordPlugins    = "e" // entry points were read

@@ -319,6 +319,10 @@ func (o *Observer) addPathRecord(record hookRecord, at *places) {
 		if !isCopy && !path.IsAbs(name) && provenance.IsInTaskFolder(at.project[0]) { // the next task that submits the job lacks the file
 			job.addUse(name, reads.Written, reads.Varies)
 		}
+	case recordExecuted:
+		if job.uses[name] != nil || job.inputs[name] {
+			job.addUse(name, reads.Executed, 0)
+		}
 	case recordSearched, recordFound:
 		if job.inputs[name] && record.kind == recordSearched {
 			job.addUse(name, reads.Searched, 0)

@@ -113,7 +113,7 @@ def is_called_by(modules: "tuple[str, ...]", depth: int) -> bool:
 
 
 EVENTS = frozenset((
-    "open", "import", "sqlite3.connect", "os.link", "os.listdir", "os.scandir", "os.rename", "os.remove", "os.mkdir",
+    "open", "import", "exec", "sqlite3.connect", "os.link", "os.listdir", "os.scandir", "os.rename", "os.remove", "os.mkdir",
     "subprocess.Popen", "os.exec", "os.posix_spawn", "os.system", "volley.forked", "volley.linked",
 ))  # fmt: skip
 
@@ -136,6 +136,10 @@ def on_event(event: str, args: tuple) -> None:
                     log.add_path("r", folder + "/" + name.partition(".")[0] + ".py")
         elif event == "import":
             log.add_path("r", args[1])  # the file of a compiled module, or None
+        elif event == "exec":
+            file = getattr(args[0], "co_filename", "")
+            if file.endswith(".py") and "/site-packages/" not in file:
+                log.add_path("c", file)
         elif event == "sqlite3.connect" and str(args[0]).startswith("file:"):
             first, *escaped = os.fsencode(args[0])[5:].partition(b"?")[0].split(b"%")
             log.add_path("r", first + b"".join(bytes([int(part[:2], 16)]) + part[2:] for part in escaped))

@@ -1,0 +1,243 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package planner
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/coordinator/internal/reuse"
+	"github.com/volley-batch/volley/internal/job/tpe"
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// adoption says which points of an earlier job a search begins with, as far as they lie in its space.
+type adoption int
+
+const (
+	adoptsNothing adoption = iota
+	adoptsFinished
+	adoptsAll
+)
+
+// adoptionCase is a search, and an earlier job whose results count for it.
+type adoptionCase struct{ now, earlier *volleyv1.JobSpec }
+
+var adoptionRules = reuse.Rules[adoptionCase, adoption]{
+	// Each task of such a job is bound to one of another job by its index.
+	{Name: "tasks-are-paired", When: func(c adoptionCase) bool { return !sharding.IsAdaptive(c.now) && pairsTasksWithOtherJob(c.now) }, Then: adoptsNothing},
+	// The search goes on, so its unfinished points do too, from their checkpoints.
+	{Name: "same-adaptive-search", When: func(c adoptionCase) bool {
+		return sharding.IsAdaptive(c.now) && sharding.IsAdaptive(c.earlier) && c.hasSameSeed()
+	}, Then: adoptsAll},
+	// So does one that began with earlier trials, also without a further --accept.
+	{Name: "same-search-with-trials", When: adoptionCase.hasAdoptedForSameSearch, Then: adoptsFinished},
+	// A trial is known by what it ran.
+	{Name: "any-trial", When: func(c adoptionCase) bool { return c.now.GetProvenance().GetByContent() }, Then: adoptsFinished},
+	// Scripts change the seed to get other points, and may always pass --accept.
+	{Name: "accepted-search", When: func(c adoptionCase) bool { return c.now.GetProvenance().GetAccept() && c.isEditOfSearch() }, Then: adoptsFinished},
+	// The search draws the points that it always has.
+	{Name: "independent-search", Then: adoptsNothing},
+}
+
+func pairsTasksWithOtherJob(spec *volleyv1.JobSpec) bool {
+	pairsTasks := func(d *volleyv1.Dependency) bool { return d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N }
+	return len(spec.GetJobInputs().GetTasks()) > 0 || spec.GetCheckpoint().GetFrom() != "" || slices.ContainsFunc(spec.GetDependsOn(), pairsTasks)
+}
+
+func writtenSweepOf(spec *volleyv1.JobSpec) *volleyv1.Sweep {
+	return sharding.SweepAsWritten(spec.GetSpace().GetSweep())
+}
+
+func (c adoptionCase) hasSameSeed() bool {
+	return writtenSweepOf(c.now).GetSeed() == writtenSweepOf(c.earlier).GetSeed()
+}
+
+func (c adoptionCase) hasAdoptedForSameSearch() bool {
+	return c.earlier.GetSpace().GetSweep().GetAsWritten() != nil && c.hasSameSeed()
+}
+
+func (c adoptionCase) isEditOfSearch() bool {
+	return !sharding.IsSearch(writtenSweepOf(c.earlier)) || c.hasSameSeed()
+}
+
+// beginSearch begins a search with the trials of earlier jobs that lie in its space, those of the newest job first. They
+// count towards its points, and are then compared like the points of any sweep.
+func beginSearch(ctx context.Context, pl *Planner, out *plan, now *comparison, before []*earlierWork) error {
+	sweep := now.Spec.GetSpace().GetSweep()
+	if !sharding.IsSearch(sweep) || now.Size() > sharding.MaxDistinct {
+		return nil
+	}
+	trials, err := listEarlierTrials(ctx, pl, now, before)
+	if err != nil {
+		return err
+	}
+	var isFull bool
+	if sharding.IsAdaptive(now.Spec) {
+		isFull, err = beginAdaptiveSearch(out, now, trials)
+	} else {
+		isFull, err = beginSampledSearch(out, now, trials)
+	}
+	last := before[0].spec
+	isOtherSearch := !proto.Equal(writtenSweepOf(last), sharding.SweepAsWritten(sweep)) || !proto.Equal(last.GetMetric(), now.Spec.GetMetric())
+	if isFull && isOtherSearch {
+		written := sharding.SweepAsWritten(sweep)
+		sampler := strings.ToLower(strings.TrimPrefix(written.GetSampler().String(), "SAMPLER_"))
+		text := fmt.Sprintf("earlier jobs have drawn all %d points, so %s draws none for the changed sweep", written.GetPoints(), sampler)
+		if uint64(len(trials.points)) > written.GetPoints() {
+			text += fmt.Sprintf(" (they have %d in its ranges)", len(trials.points))
+		}
+		out.response.Warnings = append(out.response.Warnings, finding.NoPointsLeft.New("", text))
+	}
+	return err
+}
+
+// earlierTrials are those in the space of a search.
+type earlierTrials struct {
+	space sharding.SearchSpace
+	// points has the first repetition of each, once. has is their set, with the start points of the search.
+	points []sharding.Point
+	has    map[sharding.ID]bool
+	// starts is the number of those start points.
+	starts int
+}
+
+func listEarlierTrials(ctx context.Context, pl *Planner, now *comparison, before []*earlierWork) (*earlierTrials, error) {
+	space, err := sharding.NewSpace(writtenSweepOf(now.Spec))
+	if err != nil {
+		return nil, err
+	}
+	t := &earlierTrials{space: sharding.SearchSpace{Space: space}, has: map[sharding.ID]bool{}}
+	for _, start := range t.space.StartPoints() {
+		t.has[sharding.ParamsIdentity(start)] = true
+		t.starts++
+	}
+	left := uint64(maxReuse)
+	for _, e := range before {
+		adopts := adoptionRules.Decide(adoptionCase{now.Spec, e.spec}).Then
+		isUsable := e.program == now.program && e.size <= left && e.spec.GetSpace().GetMap() == nil
+		if adopts == adoptsNothing || !isUsable {
+			continue
+		}
+		left -= e.size
+		theirs, err := pl.pointsOf(ctx, now, e)
+		if err != nil {
+			continue // written by another version; cannot be compared
+		}
+		theirs.Close()
+		for i, point := range trialsAsPoints(ctx, theirs, e.matcher) {
+			if adopts == adoptsAll || t.isWorthAPlace(now, e, i) {
+				t.add(point, adopts == adoptsAll)
+			}
+		}
+	}
+	return t, ctx.Err()
+}
+
+// isWorthAPlace reports whether a task of earlier work would be reused as the next trial. Where tasks read their index,
+// that holds only at its old place, and an unfinished one keeps those after it at theirs.
+func (t *earlierTrials) isWorthAPlace(now *comparison, e *earlierWork, task uint64) bool {
+	if now.use.GetSize() && e.size != now.Size() {
+		return false
+	}
+	if now.use.GetIndex() {
+		return task == uint64(t.starts+len(t.points))*t.space.Repeats()
+	}
+	return e.done.Contains(task)
+}
+
+// add leaves out a point that the search has already, or could not draw.
+func (t *earlierTrials) add(point sharding.Point, withAnyRepeat bool) {
+	trial, isRepetition, ok := t.space.FindTrial(string(point.AppendWritten(nil)))
+	if !ok || (!isRepetition && !withAnyRepeat) {
+		return
+	}
+	if id := sharding.ParamsIdentity(trial); !t.has[id] {
+		t.has[id] = true
+		t.points = append(t.points, trial)
+	}
+}
+
+// beginAdaptiveSearch reports whether no point is left to draw.
+func beginAdaptiveSearch(out *plan, now *comparison, trials *earlierTrials) (isFull bool, _ error) {
+	search, err := tpe.NewSearch(now.Spec.GetSpace().GetSweep(), nil)
+	if err != nil {
+		return false, err
+	}
+	for search.HasStartPointLeft() {
+		out.drawnPoints = append(out.drawnPoints, search.DrawTrial(nil)...)
+	}
+	for _, trial := range trials.points {
+		if uint64(search.Tasks()) < now.Size() {
+			out.drawnPoints = append(out.drawnPoints, search.AdoptTrial(string(trial.AppendWritten(nil)))...)
+		}
+	}
+	now.SetAdded(out.drawnPoints)
+	return now.Known() == now.Size(), nil
+}
+
+// beginSampledSearch replaces the sweep of the job by one with the trials as start points, unless it has them anyway, or
+// only such points. It reports whether no point is left to draw.
+func beginSampledSearch(out *plan, now *comparison, trials *earlierTrials) (isFull bool, _ error) {
+	written := writtenSweepOf(now.Spec)
+	own := now.Space()
+	foreign := lackedTrials(own, trials.points)
+	room := min(int(written.GetPoints()), sharding.MaxStartPoints) - trials.starts //nolint:gosec // at most MaxDistinct
+	if isAllKnown := len(trials.points)-len(foreign) >= room; len(foreign) == 0 || isAllKnown {
+		return false, nil
+	}
+	all := trials.points[:min(room, len(trials.points))]
+	// Without its own points among the start points, the sweep need not become a list to avoid duplicates.
+	choices := [][]sharding.Point{foreign[:min(room, len(foreign))], all}
+	if now.dependsOnPosition() {
+		choices = choices[1:]
+	}
+	for _, starts := range choices {
+		sweep, err := sharding.BeginWith(written, starts)
+		if err != nil {
+			return false, err
+		}
+		space, err := sharding.NewSpace(sweep)
+		if err != nil {
+			return false, err
+		}
+		if space.Len() == now.Size() && len(lackedTrials(space, all)) == 0 {
+			renumberTasks(now, own, space)
+			now.SetSweep(sweep, space)
+			out.response.Sweep = sweep
+			return uint64(trials.starts+len(all)) == written.GetPoints(), nil
+		}
+	}
+	return false, nil
+}
+
+func lackedTrials(space *sharding.Space, trials []sharding.Point) []sharding.Point {
+	has := make(map[sharding.ID]bool, space.Len())
+	for _, point := range space.Points(0) {
+		has[sharding.ParamsIdentity(point)] = true
+	}
+	return slices.DeleteFunc(slices.Clone(trials), func(trial sharding.Point) bool { return has[sharding.ParamsIdentity(trial)] })
+}
+
+// renumberTasks moves what concerns single tasks of the job from the points that its client knew to those that it gets.
+func renumberTasks(now *comparison, from, to *sharding.Space) {
+	mover := sharding.NewTaskMover(from, to)
+	for _, w := range now.Spec.GetProvenance().GetWatched() {
+		if tasks, err := sharding.ParsePacked(w.GetTasks()); err == nil && !tasks.Empty() {
+			w.Tasks = mover.Move(tasks).AppendPacked(nil)
+		}
+	}
+	for _, j := range now.earlier {
+		stale := slices.Clone(j.verdict.Stale) // accepted jobs share the list
+		for i := range stale {
+			stale[i].Tasks = mover.Move(stale[i].Tasks)
+		}
+		j.verdict.Stale = stale
+	}
+}

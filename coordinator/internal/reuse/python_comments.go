@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package reuse
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/job/reads"
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
+)
+
+// pythonFileState is an input or a watched path.
+type pythonFileState interface {
+	GetDigest() []byte
+	GetCodeDigest() []byte
+}
+
+// hasOnlyOtherComments reports whether a Python file differs between the jobs in nothing that its tasks could notice.
+func (c fileCase) hasOnlyOtherComments() bool {
+	var is pythonFileState = c.Is
+	var was pythonFileState = c.Was
+	if c.Is == nil && c.Was == nil {
+		is = c.now.recordedPath(c.Name)
+		was = c.job.recordedPath(c.Name)
+	}
+	hasSameCode := len(is.GetCodeDigest()) > 0 && bytes.Equal(is.GetCodeDigest(), was.GetCodeDigest())
+	return hasSameCode && !bytes.Equal(is.GetDigest(), was.GetDigest()) && decide(c.now, programRules, c)
+}
+
+// programRules say whether a Python file was a program for the tasks. If it was data, as for a linter, its comments count.
+var programRules = Rules[fileCase, bool]{
+	// Python has told that it ran the file.
+	{"executed-by-python", func(c fileCase) bool { return c.hasUse(c.Name, reads.Executed) }, true},
+	// No task has opened it.
+	{"python-file-not-opened", func(c fileCase) bool { return c.isComplete(reads.OpensUnknown) && !c.showsUse(c.Change) }, true},
+	// Python tells nothing in an image, so the command has to.
+	{"python-in-image", func(c fileCase) bool { return c.job.Spec.GetContainer() != nil && c.startsPython() }, true},
+	// Some program has read it without running it, or nobody knows.
+	{"python-file-as-data", nil, false},
+}
+
+var pythonLauncherRE = lazyregexp.New(`(^|[\s/])(python[\d.]*|torchrun|accelerate|deepspeed|uv)\s`)
+
+func (c fileCase) startsPython() bool {
+	spec := c.job.Spec
+	words := slices.Concat(spec.GetContainer().GetEntrypoint(), spec.GetCommand(), []string{spec.GetRun()})
+	return pythonLauncherRE.MatchString(strings.Join(words, " "))
+}
