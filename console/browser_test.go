@@ -60,6 +60,14 @@ func TestResultsAndRunsInBrowser(t *testing.T) {
 
 //test:system
 //test:norace
+func TestChartsInBrowser(t *testing.T) {
+	requireBrowser(t)
+	u := sharedCluster.signIn(t, pki.Submitter, "dragger")
+	runInBrowser(u, "charts.py", u.run(sweepToExplore, "train.awk", trainLong))
+}
+
+//test:system
+//test:norace
 func TestInBrowser(t *testing.T) {
 	const failedTask = 765432
 	requireBrowser(t)

@@ -11,7 +11,9 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/data/export"
+	"github.com/volley-batch/volley/internal/data/metrichistory"
 	"github.com/volley-batch/volley/internal/job/query"
+	"github.com/volley-batch/volley/internal/text/plot"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -28,7 +30,7 @@ const (
 )
 
 // A comparison is several jobs in one table, as `volley results JOB JOB --by` makes it. Its address has the
-// parameters job, by and column, which repeat, and where, merge and curve.
+// parameters job, by, column and curve, which repeat, where and merge, and those of a curveView.
 type comparison struct {
 	*request
 	Jobs []*jobHeader
@@ -36,14 +38,18 @@ type comparison struct {
 	tasks *query.Table
 	// By are those of Params that make a group, and Columns those of Values that are shown.
 	Params, By, Values, Columns []string
-	// Curve is the one of Series that is drawn.
-	Series []string
-	Curve  string
+	// Chosen are those of Series that are drawn.
+	Series, Chosen []string
+	View           curveView
 }
 
 // newComparison finds the jobs of the address. It must be closed.
 func newComparison(r *request) (*comparison, error) {
-	c := &comparison{request: r}
+	view, err := parseCurveView(r)
+	if err != nil {
+		return nil, err
+	}
+	c := &comparison{request: r, View: view}
 	names := slices.DeleteFunc(r.URL.Query()["job"], func(name string) bool { return strings.TrimSpace(name) == "" })
 	if len(names) > maxComparedJobs {
 		return nil, r.invalid("At most %d jobs can be compared.", maxComparedJobs)
@@ -191,11 +197,15 @@ func (c *comparison) readCurves() (*query.Curves, error) {
 	if len(c.Series) == 0 {
 		return nil, queryError{errors.New(c.T("No task has reported values step by step."))}
 	}
-	c.chooseCurve()
+	c.Chosen = chooseCurves(c.request, c.Series, []string{c.usualCurve()})
+	drawn := c.listDrawable(histories)
+	if len(drawn) == 0 {
+		return nil, queryError{errors.New(c.T("No values at these steps."))}
+	}
 	var sources []query.JobRows
 	for i, h := range c.Jobs {
 		for _, history := range histories[i] {
-			history.Series = slices.DeleteFunc(history.Series, func(s *volleyv1.MetricSeries) bool { return s.GetName() != c.Curve })
+			history.Series = slices.DeleteFunc(history.Series, func(s *volleyv1.MetricSeries) bool { return !slices.Contains(drawn, s.GetName()) })
 		}
 		sources = append(sources, query.JobRows{Job: h.Job, Rows: query.HistoryRows(render.Slice(histories[i]))})
 	}
@@ -208,7 +218,10 @@ func (c *comparison) readCurves() (*query.Curves, error) {
 	grouping := c.grouping()
 	params := columnNames(steps.Params())
 	grouping.By = slices.DeleteFunc(grouping.By, func(key string) bool { return !slices.Contains(params, strings.TrimPrefix(key, "param.")) })
-	asked := query.CurveQuery{Grouping: grouping, Values: []string{"output." + c.Curve}}
+	asked := query.CurveQuery{Grouping: grouping}
+	for _, name := range drawn {
+		asked.Values = append(asked.Values, "output."+name)
+	}
 	if steps.HasMetric() {
 		asked.RankBy = query.MetricName
 	}
@@ -219,22 +232,38 @@ func (c *comparison) readCurves() (*query.Curves, error) {
 	return curves, nil
 }
 
-// readHistories returns those of the kept tasks of each job, and sets Series.
+// listDrawable returns as many of Chosen as a figure holds, without those that have no value at the chosen steps.
+func (c *comparison) listDrawable(histories [][]*volleyv1.ListHistoriesResponse) []string {
+	hasValues := map[string]bool{}
+	for _, history := range slices.Concat(histories...) {
+		for _, s := range history.GetSeries() {
+			hasValues[s.GetName()] = true
+		}
+	}
+	return firstRows(slices.DeleteFunc(slices.Clone(c.Chosen), func(name string) bool { return !hasValues[name] }), plot.MaxPanels)
+}
+
+// readHistories returns those of the kept tasks of each job as View shows them, and sets Series.
 func (c *comparison) readHistories() (byJob [][]*volleyv1.ListHistoriesResponse, _ error) {
 	isKept := map[string]bool{}
 	if err := c.tasks.VisitRows(func(_ int, row query.Row) { isKept[taskAddress(c.tasks.JobOf(row), row.GetIndex())] = true }); err != nil {
 		return nil, err
 	}
+	maxValues := int(maxCurveRows / max(c.countTasks(), 1))
 	for _, h := range c.Jobs {
 		var kept []*volleyv1.ListHistoriesResponse
-		req := &volleyv1.ListHistoriesRequest{JobId: h.Job.GetId(), MaxValues: uint32(maxCurveRows / max(c.countTasks(), 1))}
+		req := &volleyv1.ListHistoriesRequest{JobId: h.Job.GetId()}
+		if !c.View.IsZoomed() && c.View.Smoothing == 0 { // which both need all values
+			req.MaxValues = uint32(maxValues)
+		}
 		for history, err := range c.client.Histories(c.Context(), req) {
 			if err != nil {
 				return nil, err
 			}
 			if isKept[taskAddress(h.Job, history.GetTask().GetIndex())] {
-				kept = append(kept, history)
 				c.addSeriesNames(history)
+				history.Series = c.viewSeries(history.GetSeries(), maxValues)
+				kept = append(kept, history)
 			}
 		}
 		byJob = append(byJob, kept)
@@ -250,21 +279,34 @@ func (c *comparison) addSeriesNames(history *volleyv1.ListHistoriesResponse) {
 	}
 }
 
-// chooseCurve follows the address, or else the first job's metric that has a history.
-func (c *comparison) chooseCurve() {
-	wanted := []string{c.URL.Query().Get("curve")}
-	for _, h := range c.Jobs {
-		wanted = append(wanted, h.Job.GetMetric().GetName())
+// viewSeries leaves out those without a value at the chosen steps.
+func (c *comparison) viewSeries(all []*volleyv1.MetricSeries, maxValues int) (viewed []*volleyv1.MetricSeries) {
+	for _, s := range all {
+		c.View.apply(s)
+		if len(s.GetSteps()) > 0 {
+			viewed = append(viewed, metrichistory.Sample(s, maxValues))
+		}
 	}
-	wanted = append(wanted, c.Series[0])
-	c.Curve = wanted[slices.IndexFunc(wanted, func(name string) bool { return slices.Contains(c.Series, name) })]
+	return viewed
+}
+
+// usualCurve is the first job's metric that has a history.
+func (c *comparison) usualCurve() string {
+	for _, h := range c.Jobs {
+		if name := h.Job.GetMetric().GetName(); slices.Contains(c.Series, name) {
+			return name
+		}
+	}
+	return c.Series[0]
 }
 
 // Parameters spells out all choices, so that the address shows the same later.
 func (c *comparison) Parameters() string {
-	values := url.Values{"job": c.jobIDs(), "by": c.By, "column": c.Columns, "where": {c.Query("where")}}
-	if c.Curve != "" {
-		values.Set("curve", c.Curve)
+	values := url.Values{"job": c.jobIDs(), "by": c.By, "column": c.Columns, "curve": c.Chosen, "where": {c.Query("where")}}
+	for _, name := range curveParameters {
+		if c.Query(name) != "" {
+			values.Set(name, c.Query(name))
+		}
 	}
 	if c.IsMerged() {
 		values.Set("merge", "1")

@@ -22,7 +22,7 @@ type comparisonPage struct {
 	Table  *papertable.Table
 	Groups int
 	Curves *query.Curves
-	Chart  template.HTML
+	Charts []template.HTML
 	// Problem says why there is no table, and ChartProblem why there is no chart.
 	Problem, ChartProblem string
 }
@@ -36,7 +36,7 @@ func readComparison(r *request) (*page, error) {
 	p := &comparisonPage{comparison: c}
 	p.Problem, err = splitQueryError(p.readTable())
 	if err == nil && p.Problem == "" {
-		p.ChartProblem, err = splitQueryError(p.drawChart())
+		p.ChartProblem, err = splitQueryError(p.drawCharts())
 	}
 	isRunning := slices.ContainsFunc(c.Jobs, func(h *jobHeader) bool { return !h.HasEnded() })
 	return &page{Template: "comparison.html", Title: r.T("Comparison"), Data: p, Static: !isRunning || c.countTasks() > maxLiveQueriedRows}, err
@@ -61,15 +61,16 @@ func (p *comparisonPage) readTable() error {
 	return nil
 }
 
-func (p *comparisonPage) drawChart() (err error) {
+func (p *comparisonPage) drawCharts() (err error) {
 	p.Curves, err = p.readCurves()
-	if err == nil {
-		p.Chart = drawFigure(plot.InlineMeanCurves(p.Curves.Figure), "")
+	if err != nil {
+		return err
 	}
-	return err
+	for i := range p.Curves.Figure.Metrics {
+		p.Charts = append(p.Charts, drawStepChart(p.language, plot.InlineMeanCurves(p.Curves.Figure, i)))
+	}
+	return nil
 }
-
-func (*comparisonPage) IsAmong(names []string, name string) bool { return slices.Contains(names, name) }
 
 // Link lacks the console's secret path, and opens in the reader's own console; see deep_link.js.
 func (p *comparisonPage) Link() string { return "http://" + p.Host + "/jobs/compare?" + p.Parameters() }

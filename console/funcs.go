@@ -7,6 +7,7 @@ import (
 	"html/template"
 	"math"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -47,6 +48,7 @@ func templateFuncs(l *language) template.FuncMap {
 		"names":    render.FirstNames,
 		"spent":    timeSpent,
 		"units":    func(milli any) float64 { return toFloat(milli) / 1000 },
+		"among":    slices.Contains[[]string],
 		"join":     strings.Join,
 		"list":     func(items ...any) []any { return items },
 		"millis":   func(n any) string { return render.Duration(time.Duration(toFloat(n)) * time.Millisecond) },

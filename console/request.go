@@ -5,6 +5,7 @@ package console
 import (
 	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/volley-batch/volley/client"
@@ -62,6 +63,15 @@ func (r *request) With(pairs ...any) string {
 		}
 	}
 	return strings.TrimSuffix("."+r.URL.EscapedPath()+"?"+query.Encode(), "?")
+}
+
+// OtherParameters returns those of the address but the named ones.
+func (r *request) OtherParameters(names ...string) url.Values {
+	query := r.URL.Query()
+	for _, name := range names {
+		query.Del(name)
+	}
+	return query
 }
 
 // invalid returns the translated error for a wrong parameter.

@@ -45,6 +45,8 @@ type resultField struct {
 	Number     float64
 	// Exact is Text with all digits, and with more of a long text.
 	Exact string
+	// literal is how a filter writes the value. Empty: it cannot.
+	literal string
 }
 
 func newNumberField(name string, v float64) resultField {
@@ -90,7 +92,7 @@ func appendFields(fields []resultField, prefix, object string) []resultField {
 				continue
 			}
 		}
-		f := resultField{Name: name, Number: math.NaN(), Exact: text.Clip(value, maxExactBytes)}
+		f := resultField{Name: name, Number: math.NaN(), Exact: text.Clip(value, maxExactBytes), literal: toLiteral(m.Value)}
 		if v, err := strconv.ParseFloat(m.Value, 64); err == nil {
 			f.Number = v
 			if !isAmount(v) {
@@ -101,6 +103,17 @@ func appendFields(fields []resultField, prefix, object string) []resultField {
 		fields = append(fields, f)
 	}
 	return fields
+}
+
+// toLiteral takes a value as JSON.
+func toLiteral(value string) string {
+	switch {
+	case len(value) > maxFieldBytes, value == "null", strings.IndexAny(value, "[{") == 0:
+		return ""
+	case strings.HasPrefix(value, `"`):
+		return strconv.Quote(rows.Unquote(value))
+	}
+	return value
 }
 
 // scoreStepFields returns the step that `score: best` has chosen and the other metrics there, named as `volley results` does.

@@ -44,8 +44,12 @@ func TestChartsTakeAnyNumbers(t *testing.T) {
 			line.Points = append(line.Points, plot.Point{X: float64(i), Y: v})
 			sweep.Trials = append(sweep.Trials, plot.Trial{Params: []string{fmt.Sprint("<i>", i), fmt.Sprint(v)}, Curve: line.Points})
 		}
-		got := fmt.Sprint(plot.InlineSweep(sweep)) + string(timeChart("<i>", render.Number, line)) + plot.InlineSteps(line).SVG
-		if bad := findGroups(got, `(="[^"]*(?:NaN|Inf)|[^{]<i>)`); bad != "" || !strings.Contains(got, "<circle") {
+		got := string(timeChart("<i>", render.Number, line))
+		scatters, parallel := plot.InlineParams(sweep)
+		for _, chart := range append(scatters, parallel, plot.InlineCurves("<i>", sweep), plot.InlineSteps(line)) {
+			got += string(drawStepChart(english(), chart))
+		}
+		if bad := findGroups(got, `(\b(?:c?[xy]\d?|d)="[^"]*(?:NaN|Inf)|<i>)`); bad != "" || !strings.Contains(got, "<circle") {
 			t.Errorf("%v: %q in %s", values, bad, got)
 		}
 	}

@@ -4,12 +4,11 @@ package console
 
 import (
 	"cmp"
-	"html/template"
 	"math"
 	"net/url"
 	"slices"
+	"strings"
 
-	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/job/query"
 	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
@@ -18,12 +17,8 @@ import (
 )
 
 const (
-	maxSweepTasks  = 1000
-	maxCurves      = 64
-	maxRanked      = 25
-	maxCurveValues = 150
-	// maxSweepMarks bounds the dots and lines of scatter plots and parallel coordinates together.
-	maxSweepMarks = 700
+	maxSweepTasks = 1000
+	maxRanked     = 25
 )
 
 // Guesses for values that the job file does not name as its metric.
@@ -36,12 +31,11 @@ var (
 type sweepPage struct {
 	*jobHeader
 	// Metric is the one of Metrics that ranks. Goal is "min" or "max".
-	Metric, Goal               string
-	Metrics, Params            fieldNames
-	Trials, Ranking            []*sweepTrial
-	IsPartial                  bool
-	Drawn                      int
-	Curves, Scatters, Parallel template.HTML
+	Metric, Goal    string
+	Metrics, Params fieldNames
+	Trials, Ranking []*sweepTrial
+	IsPartial       bool
+	Charts          *sweepCharts
 	// Over are those of AllParams that are averaged over.
 	AllParams, Over []string
 	// isQueried: the console reads all tasks, to filter or average them. Problem says why it could not.
@@ -74,7 +68,8 @@ func readSweep(r *request) (*page, error) {
 		p.countTrials()
 	}
 	p.rankTrials()
-	return &page{Template: "sweep.html", Title: p.Job.GetName(), Data: p, Static: p.isQueried && p.Job.GetSize() > maxLiveQueriedRows}, p.drawCharts()
+	p.Charts, err = drawSweepCharts(p)
+	return &page{Template: "sweep.html", Title: p.Job.GetName(), Data: p, Static: p.isQueried && p.Job.GetSize() > maxLiveQueriedRows}, err
 }
 
 // readTrials reads the first tasks that have started, and if there are more, also the best.
@@ -180,6 +175,19 @@ func (p *sweepPage) queryTrials() error {
 // DownloadAddress is that of the filtered tasks as CSV, or of their means.
 func (p *sweepPage) DownloadAddress(over []string) string {
 	return "jobs/" + p.Job.GetId() + "/results.csv?" + url.Values{"where": {p.Query("where")}, "over": over}.Encode()
+}
+
+// UnfilteredAddress keeps the means as they are, which an address without "where" would not.
+func (p *sweepPage) UnfilteredAddress() string {
+	parameters := p.URL.Query()
+	parameters.Set("where", "")
+	parameters["over"] = p.Over
+	return "jobs/" + p.Job.GetId() + "/sweep?" + parameters.Encode()
+}
+
+// Link lacks the console's secret path, and opens in the reader's own console; see deep_link.js.
+func (p *sweepPage) Link() string {
+	return strings.TrimSuffix("http://"+p.Host+"/jobs/"+p.Job.GetId()+"/sweep?"+p.URL.Query().Encode(), "?")
 }
 
 // RankedValues has a text for each of Ranking.
@@ -293,61 +301,4 @@ func (p *sweepPage) allOtherMetrics() fieldNames {
 // HiddenColumns counts the parameters and values that the ranking has no room for.
 func (p *sweepPage) HiddenColumns() int {
 	return max(len(p.AllParams)-len(p.Over)-len(p.Params), 0) + len(p.allOtherMetrics()) - len(p.OtherMetrics())
-}
-
-// drawCharts draws the best trials, running ones, and of too many others every nth.
-func (p *sweepPage) drawCharts() error {
-	curves, err := p.readCurves()
-	if err != nil {
-		return err
-	}
-	sweep := plot.Sweep{Metric: p.Metric, Params: p.Params}
-	positions := map[*sweepTrial]int{}
-	stride := 1 + len(p.Trials)*(len(p.Params)+1)/maxSweepMarks
-	for i, t := range p.Trials {
-		isRanked := i < maxRanked || slices.Contains(p.Ranking, t)
-		if !isRanked && i%stride != 0 && curves[t.Index] == nil {
-			continue
-		}
-		positions[t] = len(sweep.Trials)
-		if i > 0 && t.Rank == 1 && t.tier() == 0 {
-			sweep.OtherWinners++
-		}
-		trial := plot.Trial{Params: p.Params.Cells(t.Params), Value: t.Value, Unfinished: t.tier() > 0, Curve: curves[t.Index], Link: taskAddress(p.Job, t.Index)}
-		sweep.Trials = append(sweep.Trials, trial)
-	}
-	p.Drawn = len(sweep.Trials)
-	for _, t := range p.Ranking {
-		t.Class = plot.RankClass(max(positions[t]-sweep.OtherWinners, 0), p.Drawn)
-	}
-	byStep, parallel, scatters := plot.InlineSweep(sweep)
-	p.Curves, p.Parallel = drawFigure(byStep, ""), drawFigure(parallel, "")
-	for _, chart := range scatters {
-		p.Scatters += drawFigure(chart, "")
-	}
-	return nil
-}
-
-// readCurves returns, by index, those of all tasks of a small sweep, or else of the best and some that run.
-func (p *sweepPage) readCurves() (map[uint64][]plot.Point, error) {
-	requests := []*volleyv1.ListHistoriesRequest{{JobId: p.Job.GetId(), Limit: maxCurves}}
-	if len(p.Trials) > maxCurves || len(p.Over) > 0 || p.isQueried {
-		requests[0].RunningOnly, requests[0].Limit = true, maxCurves-maxRanked
-		for _, t := range p.Ranking {
-			requests = append(requests, &volleyv1.ListHistoriesRequest{JobId: client.ChildRef(p.Job, t.Index).String()})
-		}
-	}
-	curves := map[uint64][]plot.Point{}
-	for _, req := range requests {
-		req.MaxValues = maxCurveValues
-		for h, err := range p.client.Histories(p.Context(), req) {
-			if err != nil {
-				return nil, err
-			}
-			if i := slices.IndexFunc(h.GetSeries(), func(s *volleyv1.MetricSeries) bool { return s.GetName() == p.Metric }); i >= 0 {
-				curves[h.GetTask().GetIndex()] = pointsOfSeries(h.GetSeries()[i])
-			}
-		}
-	}
-	return curves, nil
 }

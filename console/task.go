@@ -21,11 +21,8 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-const (
-	// maxTaskRows bounds attempts, checkpoints and outputs.
-	maxTaskRows   = 50
-	maxTaskCurves = 12
-)
+// maxTaskRows bounds attempts, checkpoints and outputs.
+const maxTaskRows = 50
 
 type taskPage struct {
 	*request
@@ -41,11 +38,15 @@ type taskPage struct {
 	ScoreStep      []resultField
 	Files          []fileLink
 	FilePage       paged[*volleyv1.OutputFile]
-	Usage, Curves  template.HTML
+	Usage          template.HTML
+	// Chosen are those of Series to draw, and Curves the charts of the first of them.
+	Series, Chosen []string
+	Curves         []template.HTML
+	View           curveView
 	Logs           []*logPane
 	Checkpoints    []*volleyv1.CheckpointInfo
-	// The counts include the curves and checkpoints that are not shown.
-	CurvesShown, CurveCount, CheckpointCount int
+	// CheckpointCount includes those that are not shown.
+	CheckpointCount int
 	// The rest of the page is of use also if a node or a store is away.
 	LogError, CheckpointError error
 }
@@ -152,14 +153,24 @@ func (p *taskPage) drawUsage() error {
 	return nil
 }
 
-func (p *taskPage) drawCurves() error {
-	for h, err := range p.client.Histories(p.Context(), &volleyv1.ListHistoriesRequest{JobId: p.Ref.String(), MaxValues: maxCurveValues}) {
+func (p *taskPage) drawCurves() (err error) {
+	p.View, err = parseCurveView(p.request)
+	if err != nil {
+		return err
+	}
+	for h, err := range p.client.Histories(p.Context(), &volleyv1.ListHistoriesRequest{JobId: p.Ref.String()}) {
 		if err != nil {
 			return err
 		}
-		p.CurvesShown, p.CurveCount = min(len(h.GetSeries()), maxTaskCurves), len(h.GetSeries())
-		for _, s := range h.GetSeries()[:p.CurvesShown] {
-			p.Curves += drawFigure(plot.InlineSteps(chartLine{Name: s.GetName(), Class: "c0", Points: pointsOfSeries(s)}), "")
+		for _, s := range h.GetSeries() {
+			p.Series = append(p.Series, s.GetName())
+		}
+		p.Chosen = chooseCurves(p.request, p.Series, firstRows(p.Series, maxCurveCharts))
+		for _, s := range h.GetSeries() {
+			if slices.Contains(firstRows(p.Chosen, maxCurveCharts), s.GetName()) {
+				p.View.apply(s)
+				p.Curves = append(p.Curves, drawStepChart(p.language, plot.InlineSteps(chartLine{Name: s.GetName(), Class: "c0", Points: pointsOfSeries(s)})))
+			}
 		}
 	}
 	return nil

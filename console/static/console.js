@@ -83,7 +83,8 @@ async function updatePage() {
   try {
     const response = await fetch(location.href, { headers: { "Volley-Update": "1" }, signal: AbortSignal.timeout(updateTimeoutMs) });
     const isReachable = response.status < 500;
-    if (isReachable) showPage(await response.text());
+    const html = await response.text();
+    if (isReachable && !drag) showPage(html); // see drag.js
     find("#offline").hidden = isReachable;
   } catch {
     find("#offline").hidden = false;

@@ -6,7 +6,7 @@
 
 try {
   const root = new URL(document.baseURI).pathname;
-  const isLinkedPage = /^\/(jobs(\/compare|\/\d+(\/flow|\/tasks\/\d+)?)?|nodes|queues|limits|schedules)$/.test(location.pathname);
+  const isLinkedPage = /^\/(jobs(\/compare|\/\d+(\/flow|\/sweep|\/tasks\/\d+)?)?|nodes|queues|limits|schedules)$/.test(location.pathname);
   if (root !== "/") {
     localStorage.setItem("root", root);
   } else if (isLinkedPage && /^\/\w+\/$/.test(localStorage.getItem("root"))) {

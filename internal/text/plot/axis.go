@@ -25,6 +25,56 @@ type axis struct {
 	low, high   float64
 	logarithmic bool
 	ticks       []tick
+	// choices are the texts that the values from 0 stand for, on an axis with equal distances.
+	choices []string
+}
+
+// Scale tells a web page which values lie under the pointer.
+type Scale struct {
+	Name string `json:"name"`
+	// Start and End are the values at the edges of the chart, or with IsLogarithmic their logarithms to base 10.
+	Start         float64 `json:"start"`
+	End           float64 `json:"end"`
+	IsLogarithmic bool    `json:"isLogarithmic,omitzero"`
+	// Choices, if there are any, are the parameter's texts that the values 0, 1, … stand for.
+	Choices []string `json:"choices,omitzero"`
+}
+
+func (a axis) toScale() Scale {
+	low, high := a.ends()
+	beyond := (high - low) * margin / (1 - 2*margin)
+	return Scale{Name: a.name, Start: low - beyond, End: high + beyond, IsLogarithmic: a.logarithmic, Choices: a.choices}
+}
+
+func (a axis) ends() (low, high float64) {
+	if a.logarithmic {
+		return math.Log10(a.low), math.Log10(a.high)
+	}
+	return a.low, a.high
+}
+
+// A side says where a value lies on an axis.
+type side int
+
+const (
+	inside side = iota
+	above
+	below
+	// nowhere is the side of a value that is not finite.
+	nowhere
+)
+
+// sideOf counts the margins as inside, since a value there is drawn in its place.
+func (a axis) sideOf(v float64) side {
+	switch {
+	case !isFinite(v):
+		return nowhere
+	case a.logarithmic && v <= 0, a.positionOf(v) < 0:
+		return below
+	case a.positionOf(v) > 1:
+		return above
+	}
+	return inside
 }
 
 type tick struct {
@@ -66,6 +116,13 @@ func linearAxis(name string, values []float64) axis {
 			a.ticks = append(a.ticks, tick{v, strconv.FormatFloat(v, 'g', digits, 64)})
 		}
 	}
+	return a
+}
+
+// stepAxis has no ticks between steps.
+func stepAxis(steps []float64) axis {
+	a := linearAxis("step", steps)
+	a.ticks = slices.DeleteFunc(a.ticks, func(t tick) bool { return t.value != math.Trunc(t.value) })
 	return a
 }
 
@@ -129,7 +186,7 @@ func paramAxis(name string, texts []string) (axis, []float64) {
 	distinct := slices.SortedFunc(maps.Keys(numbers), func(a, b string) int {
 		return cmp.Or(cmp.Compare(numbers[a], numbers[b]), cmp.Compare(a, b))
 	})
-	a := axis{name: name, high: float64(len(distinct) - 1)}
+	a := axis{name: name, high: float64(len(distinct) - 1), choices: distinct}
 	if isNumeric && len(distinct) > maxTicks {
 		a = numberAxis(name, slices.Collect(maps.Values(numbers)))
 	} else {

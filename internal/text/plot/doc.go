@@ -8,8 +8,9 @@
 //
 // A picture has no script, style sheet or font of its own, so that papers and converters take it as it is.
 //
-// [InlineSweep], [InlineMeanCurves], [InlineSteps] and [InlineTime] draw single charts for a web page instead. Those fill any
-// box without scaling their text, have their labels outside of it, and take all colours from the page's CSS classes.
+// [InlineCurves], [InlineParams], [InlineMeanCurves], [InlineSteps] and [InlineTime] draw single charts for a web page instead.
+// Those fill any box without scaling their text, have their labels outside of it, and take all colours from the page's CSS
+// classes. The scales of a sweep leave out trials that have diverged, and a value beyond one is a triangle at its edge.
 //
 // All names and values are escaped.
 package plot

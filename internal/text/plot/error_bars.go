@@ -74,8 +74,12 @@ func drawBarChart(c *canvas, f frame, e ErrorBars, metric int) {
 		if m.Deviation > 0 {
 			ends := []Point{at(m.Value - m.Deviation), at(m.Value + m.Deviation)}
 			c.drawLine(color, 1.5, ends...)
-			for _, end := range ends {
-				c.drawLine(color, 1.5, Point{end.X, end.Y - capHeight}, Point{end.X, end.Y + capHeight})
+			for n, end := range ends {
+				back := 0.0
+				if n == 0 && x.sideOf(m.Value-m.Deviation) == below {
+					back = 2 * capHeight // an arrow, since the bar does not end here
+				}
+				c.drawLine(color, 1.5, Point{end.X + back, end.Y - capHeight}, end, Point{end.X + back, end.Y + capHeight})
 			}
 		}
 		c.drawDot(at(m.Value), color, row.IsIncomplete)

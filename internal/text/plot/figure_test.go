@@ -30,7 +30,7 @@ func TestFiguresKeepTextAndNumbers(t *testing.T) {
 		if err := errors.Join(WriteMeanCurves(&ofCurves, curves), WriteErrorBars(&ofBars, bars)); err != nil {
 			t.Fatal(err)
 		}
-		for _, svg := range []string{ofCurves.String(), ofBars.String(), InlineMeanCurves(curves).SVG} {
+		for _, svg := range []string{ofCurves.String(), ofBars.String(), InlineMeanCurves(curves, 0).SVG} {
 			var picture struct {
 				Texts  []string `xml:"text"`
 				Titles []string `xml:"g>title"`

@@ -5,7 +5,6 @@ package plot
 import (
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"strings"
 
@@ -54,9 +53,7 @@ func (m MeanCurves) axesOf(metric int) (x, y axis) {
 			means = append(means, p.Mean)
 		}
 	}
-	x = linearAxis("step", steps)
-	x.ticks = slices.DeleteFunc(x.ticks, func(t tick) bool { return t.value != math.Trunc(t.value) })
-	return x, meanAxis(m.Metrics[metric], means)
+	return stepAxis(steps), meanAxis(m.Metrics[metric], means)
 }
 
 // curveShape is a curve in the coordinates of a chart.
@@ -199,14 +196,14 @@ func drawLegend(c *canvas, groups []CurveGroup, start Point, width float64) (end
 	return end
 }
 
-// InlineMeanCurves draws the chart of the first metric for a web page. Group i has the CSS class "c" and i.
-func InlineMeanCurves(m MeanCurves) Chart {
+// InlineMeanCurves draws the chart of one of the metrics for a web page. Group i has the CSS class "c" and i.
+func InlineMeanCurves(m MeanCurves, metric int) Chart {
 	var c inlineCanvas
-	x, y := m.axesOf(0)
+	x, y := m.axesOf(metric)
 	c.drawAxes(x, y)
 	place := func(step, value float64) Point { return Point{10 * percentOf(x, step), 1000 - 10*percentOf(y, value)} }
 	for i, g := range m.Groups {
-		s := shapeOf(g.Curves[0], place)
+		s := shapeOf(g.Curves[metric], place)
 		if len(s.means) == 0 {
 			continue
 		}
@@ -222,5 +219,5 @@ func InlineMeanCurves(m MeanCurves) Chart {
 		last := s.means[len(s.means)-1]
 		fmt.Fprintf(&c, `</svg><circle cx="%.1f%%" cy="%.1f%%" r="3"/></g>`, last.X/10, last.Y/10)
 	}
-	return c.toChart(m.Metrics[0])
+	return c.toChart(m.Metrics[metric], x)
 }

@@ -33,8 +33,8 @@ type Trial struct {
 	Unfinished bool
 	// Curve is the metric by step. For Write it must be finite.
 	Curve []Point
-	// Link is where a click leads, in a web page.
-	Link string
+	// In a web page, Link is where a click leads, and Class is the CSS class of its colour.
+	Link, Class string
 }
 
 // Point is a point of a curve or of the picture.
