@@ -145,14 +145,14 @@ func numberAxis(name string, values []float64) axis {
 	return a
 }
 
-// outlierFreeAxis leaves out values beyond factor times the largest of the usual ones, which are among them. So a
-// diverged trial does not flatten the others.
-func outlierFreeAxis(name string, values, usual []float64, factor float64) axis {
+// findOutliers returns a test for values beyond factor times the largest of the usual ones. A scale leaves them out,
+// so that a diverged trial does not flatten the others.
+func findOutliers(usual []float64, factor float64) func(float64) bool {
 	limit := 0.0
 	for _, v := range usual {
 		limit = max(limit, factor*math.Abs(v))
 	}
-	return numberAxis(name, slices.DeleteFunc(slices.Clone(values), func(v float64) bool { return limit > 0 && math.Abs(v) > limit }))
+	return func(v float64) bool { return limit > 0 && math.Abs(v) > limit }
 }
 
 // timeAxis takes Unix milliseconds, and has at most four ticks at round local times.

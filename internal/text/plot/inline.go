@@ -227,10 +227,17 @@ func axesOfCurves(curves []Line) (x, y axis, ok bool) {
 	if len(steps) == 0 {
 		return x, y, false
 	}
-	_, values := finiteCoordinates(curves...)
 	_, usual := finiteCoordinates(curves[:len(curves)-len(curves)/4]...)
+	isOutlier := findOutliers(usual, 3)
+	var values []float64
+	for _, l := range curves {
+		// The rise of one that has diverged would take most of the chart.
+		if _, ys := finiteCoordinates(l); len(ys) > 0 && !isOutlier(ys[len(ys)-1]) {
+			values = append(values, slices.DeleteFunc(ys, isOutlier)...)
+		}
+	}
 	if len(values) > 0 {
-		y = outlierFreeAxis("", values, usual, 3)
+		y = numberAxis("", values)
 	}
 	return stepAxis(steps), y, true
 }
@@ -280,7 +287,9 @@ func InlineParams(s Sweep) (scatters []Chart, parallel Chart) {
 	if len(values) == 0 {
 		return nil, parallel
 	}
-	params, metric := varyingParams(s), dimension{outlierFreeAxis(s.Metric, values, values[:len(values)-len(values)/4], 100), values}
+	isOutlier := findOutliers(values[:len(values)-len(values)/4], 100)
+	params := varyingParams(s)
+	metric := dimension{numberAxis(s.Metric, slices.DeleteFunc(slices.Clone(values), isOutlier)), values}
 	for _, param := range params {
 		var c inlineCanvas
 		c.drawAxes(param.axis, metric.axis)

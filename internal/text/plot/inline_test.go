@@ -73,6 +73,13 @@ func TestCurveIsMarkedWhereItLeavesTheScale(t *testing.T) {
 	}
 }
 
+func TestDivergingCurveLeavesTheScaleToTheOthers(t *testing.T) {
+	chart := InlineCurves("loss", sweepEndingWith(Trial{Curve: curveOf(3, 8, 100)}))
+	if want := []float64{8, 100}; !slices.Equal(chart.Above, want) {
+		t.Errorf("%v are off the scale, want %v", chart.Above, want)
+	}
+}
+
 func TestErrorBarBeyondTheScaleEndsInAnArrow(t *testing.T) {
 	bars := ErrorBars{Metrics: []string{"loss"}}
 	for _, m := range []Mean{{100, 150}, {0.1, 0}, {0.01, 0}, {0.01, 0}} {
@@ -82,6 +89,17 @@ func TestErrorBarBeyondTheScaleEndsInAnArrow(t *testing.T) {
 	drawBarChart(&c, frame{0, 0, 100, 80}, bars, 0)
 	if arrow := `points="8.0,6.0 0.0,10.0 8.0,14.0 "`; !strings.Contains(c.String(), arrow) {
 		t.Errorf("no %s in\n%s", arrow, c.String())
+	}
+}
+
+func TestBandBeyondTheScaleIsMarked(t *testing.T) {
+	var curve []CurvePoint
+	for step, m := range []Mean{{100, 150}, {0.1, 0.2}, {0.01, 0}, {0.01, 0}} {
+		curve = append(curve, CurvePoint{Step: float64(step), Mean: m})
+	}
+	chart := InlineMeanCurves(MeanCurves{Metrics: []string{"loss"}, Groups: []CurveGroup{{Curves: [][]CurvePoint{curve}}}}, 0)
+	if !slices.Equal(chart.Below, []float64{-50}) || strings.Count(chart.SVG, "off-scale") != 1 {
+		t.Errorf("want one mark, for -50: %+v", chart)
 	}
 }
 

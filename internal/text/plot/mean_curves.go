@@ -90,6 +90,17 @@ func shapeOf(curve []CurvePoint, place func(step, value float64) Point) (s curve
 	return s
 }
 
+// findBandBelow returns the lowest point of a band, if a logarithmic axis cuts it off.
+func findBandBelow(curve []CurvePoint, y axis) (lowest Point, isCut bool) {
+	for _, p := range curve {
+		if low := p.Value - p.Deviation; y.sideOf(low) == below && (!isCut || low < lowest.Y) {
+			lowest = Point{p.Step, low}
+			isCut = true
+		}
+	}
+	return lowest, isCut
+}
+
 func formatPoints(points []Point) string {
 	var b strings.Builder
 	for _, p := range points {
@@ -147,6 +158,10 @@ func drawMeanChart(c *canvas, f frame, m MeanCurves, metric int) {
 			c.drawLine(groupColors[i], 1.5, band...)
 		case len(band) > 2:
 			fmt.Fprintf(c, `<polygon fill="%s" fill-opacity="0.16" points="%s"/>`+"\n", groupColors[i], formatPoints(band))
+		}
+		if lowest, isCut := findBandBelow(g.Curves[metric], y); isCut {
+			tip := place(lowest.X, lowest.Y)
+			c.drawLine(groupColors[i], 1.5, Point{tip.X - 4, tip.Y - 8}, tip, Point{tip.X + 4, tip.Y - 8})
 		}
 	}
 	for i, s := range shapes {
@@ -217,7 +232,12 @@ func InlineMeanCurves(m MeanCurves, metric int) Chart {
 			fmt.Fprintf(&c, `<path%s d="M%s"/>`, class, formatPoints(segment.points))
 		}
 		last := s.means[len(s.means)-1]
-		fmt.Fprintf(&c, `</svg><circle cx="%.1f%%" cy="%.1f%%" r="3"/></g>`, last.X/10, last.Y/10)
+		fmt.Fprintf(&c, `</svg><circle cx="%.1f%%" cy="%.1f%%" r="3"/>`, last.X/10, last.Y/10)
+		if lowest, isCut := findBandBelow(g.Curves[metric], y); isCut {
+			c.noteIfOffScale(y, lowest.Y)
+			c.drawValue(percentOf(x, lowest.X), y, lowest.Y)
+		}
+		c.WriteString("</g>")
 	}
 	return c.toChart(m.Metrics[metric], x)
 }
