@@ -60,11 +60,23 @@ func findFailedGPUs(f *Facts) map[string]string {
 			continue
 		}
 		if verb := verbs[d.GetState()]; verb != "" && isLive[d.GetNodeId()] {
-			subject := fmt.Sprintf("%s/gpu%d", d.GetNode(), d.GetPosition())
-			texts[subject] = fmt.Sprintf("%s (%s) %s: %s", d.GetUuid(), d.GetName(), verb, cmp.Or(d.GetReason(), "its node gave no reason"))
+			texts[subjectOfGPU(d)] = fmt.Sprintf("%s (%s) %s: %s", d.GetUuid(), d.GetName(), verb, cmp.Or(d.GetReason(), "its node gave no reason"))
 		}
 	}
 	return texts
+}
+
+func subjectOfGPU(d *volleyv1.DeviceInfo) string {
+	return fmt.Sprintf("%s/gpu%d", d.GetNode(), d.GetPosition())
+}
+
+// fillUUID has no value if two GPUs have been in that place, since one may be the other's replacement.
+func fillUUID(f *Facts, subject string) (placeholder, value string) {
+	devices := slices.DeleteFunc(slices.Clone(f.Devices), func(d *volleyv1.DeviceInfo) bool { return subjectOfGPU(d) != subject })
+	if len(devices) != 1 {
+		return "UUID", ""
+	}
+	return "UUID", devices[0].GetUuid()
 }
 
 func findSharedNames(f *Facts) map[string]string {

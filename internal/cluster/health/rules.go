@@ -3,8 +3,11 @@
 package health
 
 import (
+	"cmp"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/internal/text"
@@ -29,6 +32,8 @@ type Rule struct {
 	NotifyAfter time.Duration
 
 	find finder
+	// fill returns a placeholder of the kind's remedy, and what it stands for in a problem. It may be nil.
+	fill func(f *Facts, subject string) (placeholder, value string)
 }
 
 // A finder returns the texts of problems by their subjects. An empty text is no problem.
@@ -39,7 +44,7 @@ func Rules() []Rule {
 	return []Rule{
 		{Kind: finding.NoLeader, find: ofCluster(describeNoLeader)},
 		{Kind: finding.NoMajority, find: ofCluster(describeNoMajority)},
-		{Kind: finding.GPUFailed, find: findFailedGPUs},
+		{Kind: finding.GPUFailed, find: findFailedGPUs, fill: fillUUID},
 		{Kind: finding.NodeClosed, find: ofLiveNodes(describeFault)},
 		{Kind: finding.NodeDiskFull, find: ofLiveNodes(describeFullNodeDisk)},
 		{Kind: finding.CoordinatorDiskFull, find: ofCoordinators(describeFullCoordinatorDisk)},
@@ -60,9 +65,9 @@ func Rules() []Rule {
 		{Kind: finding.NodeLacksHomes, NotifyAfter: restartTime, find: ofLiveNodes(describeMissingHomes)},
 		{Kind: finding.DrainStuck, find: ofLiveNodes(describeStuckDrain)},
 		{Kind: finding.TransfersStalled, NotifyAfter: restartTime, find: ofLiveNodes(describeStalledTransfers)},
-		{Kind: finding.QueueBlocked, NotifyAfter: blockedTime, find: findBlockedQueues},
-		{Kind: finding.LimitExhausted, find: findExhaustedLimits},
-		{Kind: finding.PoolPaused, find: findPausedPools},
+		{Kind: finding.QueueBlocked, NotifyAfter: blockedTime, find: findBlockedQueues, fill: fillBlockedJob},
+		{Kind: finding.LimitExhausted, find: findExhaustedLimits, fill: fillName},
+		{Kind: finding.PoolPaused, find: findPausedPools, fill: fillName},
 		{Kind: finding.ReceiverFailing, NotifyAfter: blockedTime, find: findFailingReceivers},
 		{Kind: finding.BareMajority, find: ofCluster(describeBareMajority)},
 		{Kind: finding.TwoCoordinators, find: ofCluster(describeTwoCoordinators)},
@@ -83,10 +88,25 @@ func (r Rule) FindProblems(f *Facts) (problems []*volleyv1.Problem) {
 	for _, subject := range slices.Sorted(maps.Keys(texts)) {
 		if texts[subject] != "" {
 			line := text.Clip(render.Clean(texts[subject]), maxTextBytes)
-			problems = append(problems, &volleyv1.Problem{Kind: r.Kind.Name, Severity: r.Kind.Severity, Subject: subject, Text: line, Remedy: r.Kind.Remedy})
+			problems = append(problems, &volleyv1.Problem{Kind: r.Kind.Name, Severity: r.Kind.Severity, Subject: subject, Text: line, Remedy: r.remedyFor(f, subject)})
 		}
 	}
 	return problems
+}
+
+// remedyFor has commands that can be copied.
+func (r Rule) remedyFor(f *Facts, subject string) string {
+	if r.fill == nil {
+		return r.Kind.Remedy
+	}
+	placeholder, value := r.fill(f, subject)
+	return strings.ReplaceAll(r.Kind.Remedy, placeholder, text.Clip(render.Clean(cmp.Or(value, placeholder)), maxTextBytes))
+}
+
+func fillName(_ *Facts, subject string) (placeholder, value string) { return "NAME", subject }
+
+func fillBlockedJob(f *Facts, queue string) (placeholder, value string) {
+	return "JOB", fmt.Sprint(f.BlockedQueues[queue])
 }
 
 // FindProblems applies all rules in their order.

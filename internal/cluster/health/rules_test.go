@@ -4,6 +4,7 @@ package health
 
 import (
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +43,7 @@ func healthyFacts() *Facts {
 
 func TestRules(t *testing.T) {
 	t.Parallel()
+	placeholder := regexp.MustCompile("JOB|NAME|UUID")
 	isTested := map[string]bool{}
 	for _, tc := range []struct {
 		name, want string
@@ -118,6 +120,9 @@ func TestRules(t *testing.T) {
 		for _, p := range FindProblems(f) {
 			isTested[p.GetKind()] = true
 			found = append(found, strings.TrimSpace(p.GetKind()+" "+p.GetSubject()))
+			if placeholder.MatchString(p.GetRemedy()) && p.GetKind() != "transfers-stalled" {
+				t.Errorf("%s: a command cannot be copied: %s", tc.name, p.GetRemedy())
+			}
 			if p.GetRemedy() == "" || len(p.GetText()) > 2*maxTextBytes || strings.Contains(p.GetText(), "\n") {
 				t.Errorf("%s: want one short line and a remedy: %v", tc.name, p)
 			}
