@@ -52,9 +52,10 @@ type labelCount struct {
 type galleryTile struct {
 	recordRow
 	// Images are the first of ImageCount: the record's own, and the outputs.
-	Images             []fileLink
-	ImageCount         int
-	Name, Label, Score string
+	Images      []fileLink
+	ImageCount  int
+	Name, Label string
+	Score       resultField
 }
 
 func readGallery(r *request) (*page, error) {
@@ -174,7 +175,10 @@ func splitLabels(cell query.Cell) (labels []string) {
 
 func (p *galleryPage) addTile(row query.Row, label, score *query.Column) {
 	tile := galleryTile{recordRow: newRecordRow(p.jobHeader, row.Child), Label: render.FirstNames(splitLabels(row.Cell(label)))}
-	tile.Score = text.Clip(row.Cell(score).Text(), maxFieldBytes)
+	tile.Score.Text = text.Clip(row.Cell(score).Text(), maxFieldBytes)
+	if v, isNumber := row.Cell(score).Number(); isNumber && strings.Contains(tile.Score.Text, ".") {
+		tile.Score = newNumberField(p.ScoreColumn, v)
+	}
 	tile.Name = cmp.Or(findField(tile.Fields, "file").Text, text.Clip(render.Params(row.GetParams()), maxFieldBytes))
 	if tile.Image != nil {
 		tile.Images = []fileLink{*tile.Image}

@@ -106,6 +106,7 @@ func TestGalleryFiltersByLabelAndSortsByScore(t *testing.T) {
 	if len(images) != 5+4 || must(png.DecodeConfig(strings.NewReader(u.get(images[1])))).Width != tilePixels {
 		t.Errorf("the images are %q", images)
 	}
+	u.get(job+"/gallery", `title="0.912345678"><bdi>0.912346<`)
 	u.get(job+"/rows", ">1234567.89<", ">0.912345678<", `class="error"`, job+"/gallery")
 	checkStatuses(u, http.MethodGet, http.StatusBadRequest, job+"/gallery?order=up")
 	checkStatuses(sharedCluster.signIn(t, pki.Submitter, "colleague"), http.MethodGet, http.StatusForbidden, job+"/gallery")
