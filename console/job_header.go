@@ -49,9 +49,11 @@ func (h *jobHeader) ScheduleAddress() string {
 }
 
 // ParentID is the flow or sweep that the job is a part of, if any.
-func (h *jobHeader) ParentID() string {
-	sweep, _, _ := strings.Cut(h.Job.GetSweepTask(), ":")
-	return cmp.Or(h.Job.GetFlowId(), sweep)
+func (h *jobHeader) ParentID() string { return parentOf(h.Job) }
+
+func parentOf(j *volleyv1.Job) string {
+	sweep, _, _ := strings.Cut(j.GetSweepTask(), ":")
+	return cmp.Or(j.GetFlowId(), sweep)
 }
 
 // Actions lists what the user can do with the job now.

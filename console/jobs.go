@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/volley-batch/volley/internal/job/score"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -36,37 +37,57 @@ func readJobList(r *request) (*page, error) {
 	if id, index, isTask := strings.Cut(req.GetSearch(), ":"); isTask && isWholeNumber(id) && isWholeNumber(index) {
 		req.Search, p.TaskJob, p.TaskIndex = id, id, index
 	}
-	if p.State() == "waiting" {
-		p.Jobs, err = listWaitingJobs(r, req)
-	} else {
-		p.Jobs, err = listJobPage(r, req)
+	if p.State() == "waiting" { // as in the overview, also started jobs with tasks that wait
+		req.States = append(req.States, volleyv1.JobState_JOB_STATE_STARTING, volleyv1.JobState_JOB_STATE_RUNNING)
 	}
+	p.Jobs, err = p.listJobs(req)
 	p.NextToken = req.GetPageToken()
 	return &page{Template: "jobs.html", Title: r.T("Jobs"), Data: p}, err
 }
 
 func isWholeNumber(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
 
-// listWaitingJobs includes started jobs with tasks that wait, as the overview does. The API cannot select them.
-func listWaitingJobs(r *request, req *volleyv1.ListJobsRequest) (waiting []*volleyv1.Job, _ error) {
+// listJobs reads on until it has enough for a page, since the API cannot select what isListed does.
+func (p *jobListPage) listJobs(req *volleyv1.ListJobsRequest) (listed []*volleyv1.Job, _ error) {
 	const maxPagesRead = 20
-	req.States = append(req.States, volleyv1.JobState_JOB_STATE_STARTING, volleyv1.JobState_JOB_STATE_RUNNING)
 	for range maxPagesRead {
-		jobs, err := listJobPage(r, req)
+		jobs, err := listJobPage(p.request, req)
 		if err != nil {
 			return nil, err
 		}
 		for _, j := range jobs {
-			if counts := j.GetCounts(); counts.GetRunnable() > 0 || counts.GetRunning()+counts.GetStarting() == 0 {
-				waiting = append(waiting, j)
+			if p.isListed(j) {
+				listed = append(listed, j)
 			}
 		}
-		if len(waiting) >= pagedRows || req.GetPageToken() == "" {
+		if len(listed) >= pagedRows || req.GetPageToken() == "" {
 			break
 		}
 	}
-	return waiting, nil
+	return listed, nil
 }
+
+func (p *jobListPage) isListed(j *volleyv1.Job) bool {
+	if counts := j.GetCounts(); p.State() == "waiting" {
+		return counts.GetRunnable() > 0 || counts.GetRunning()+counts.GetStarting() == 0
+	}
+	return parentOf(j) == "" || p.Query("steps") != "" || p.FindsSteps()
+}
+
+// FindsSteps reports whether the list looks for something that a step may have and its flow may lack. Otherwise a flow
+// stands in for its steps, and a sweep for the jobs of its multi-node trials.
+func (p *jobListPage) FindsSteps() bool {
+	return p.State() == "waiting" || slices.ContainsFunc([]string{"name", "queue", "label"}, func(name string) bool { return p.Query(name) != "" })
+}
+
+func (*jobListPage) ParentOf(j *volleyv1.Job) string { return parentOf(j) }
+
+// HasScores reports whether the column of the best scores would have any.
+func (p *jobListPage) HasScores() bool {
+	return slices.ContainsFunc(p.Jobs, func(j *volleyv1.Job) bool { return j.GetBest() != nil || score.IsPerValue(j.GetMetric()) })
+}
+
+func (*jobListPage) RankedBy(j *volleyv1.Job) string { return score.Describe(j.GetMetric()) }
 
 func (p *jobListPage) parseChoices(req *volleyv1.ListJobsRequest) error {
 	var isKnown bool

@@ -184,3 +184,34 @@ func BenchmarkPagesWithHistory(b *testing.B) {
 		})
 	}
 }
+
+func TestJobListHasBestScores(t *testing.T) {
+	t.Parallel()
+	u := sharedCluster.signIn(t, pki.Submitter, "lister")
+	const sweep = "run: echo loss=0.{x}23456789\nsweep: {params: {x: [2, 1]}}\nmetric: {name: loss, goal: min, pattern: 'loss=(\\S+)'"
+	u.run("run: 'true'")
+	if strings.Contains(u.get("jobs?user=lister"), "Best score") {
+		t.Error("there is a column without a score")
+	}
+	id := u.run(sweep + "}")
+	u.run(sweep + ", per: x}")
+	u.get("jobs?user=lister", `href="jobs/`+id+`/tasks/1" title="0.123456789" tabindex="-1">0.123457<`, ">per x<")
+	if page := sharedCluster.signIn(t, pki.Submitter, "colleague").get("jobs?user=lister"); strings.Contains(page, "0.123457") {
+		t.Errorf("a colleague sees the score:\n%s", page)
+	}
+}
+
+func TestFlowStandsInForItsStepsInTheList(t *testing.T) {
+	t.Parallel()
+	u := signInToInstantCluster(t, func(uint64) bool { return false })
+	u.run("name: first\nrun: a")
+	flow := "name: night\nsteps:\n"
+	for i := range pagedRows { // so that the first page of the API has nothing else
+		flow += fmt.Sprintf("  step%d: {run: a}\n", i)
+	}
+	u.run(flow)
+	checkRows(t, u.get("jobs"), "2 1")
+	for _, query := range []string{"steps=1", "name=step7"} {
+		u.get("jobs?"+query, "night.step7", "part of 2")
+	}
+}
