@@ -21,7 +21,8 @@
 //
 // A page is a function in routes.go and a file in templates. Links are relative to the console's root. Users' text
 // goes through the template functions text, clean or lines. English text goes through t, and is a key of a file in ja.
-// The coordinator's sentences go through reason, see ja/reasons.json. A list that is cut needs the template paged or shown.
+// The coordinator's sentences go through reason, which shows their commands as code; see ja/reasons.json.
+// A list that is cut needs the template paged or shown.
 // Warnings go through the template warnings (listWarnings in warnings.go).
 // The content security policy forbids inline styles and scripts.
 //
@@ -32,6 +33,9 @@
 // the overview once another job continues it. The tokens and cost of a run include all its attempts and the jobs that its
 // tasks have submitted. The search of a log ignores letter case, starts at the end, and stops after three seconds. A
 // downloaded log keeps its encoding. Samples of use over time are lost with a crash or a change of leader.
+//
+// Curves are read whole, smoothed, cut to the range of steps, and only then thinned (apply in curve_view.go). A history keeps at most
+// 1,000 values, so a range shows no more than those. A drag over a parameter only writes the page's filter (static/drag.js).
 //
 // In a folder, .volley is open only while a page is read, so other commands work beside the console. A rerun while no
 // command runs tasks starts a background process, which ends with the folder's unfinished jobs.

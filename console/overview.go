@@ -49,6 +49,11 @@ func readOverview(r *request) (*page, error) {
 	return &page{Template: "overview.html", Title: r.T("Overview"), Data: p}, nil
 }
 
+// IsIdleFolder reports whether it is only natural that there is no worker: a folder has one while it runs jobs.
+func (p *overviewPage) IsIdleFolder() bool {
+	return p.IsFolder && p.Jobs == 0 && p.Capacity == capacity{}
+}
+
 func (p *overviewPage) readProblems() error {
 	problems, err := p.client.Problems(p.Context())
 	if status.Code(err) == codes.Unimplemented { // an older coordinator

@@ -54,7 +54,8 @@ func TestOverviewListsProblems(t *testing.T) {
 		t.Errorf("what only informs is listed:\n%s", page)
 	}
 	c.signIn(t, pki.Submitter, "ann").submit("run: echo")
-	viewer.get("", `id="problems"`, "queue-blocked", "job 1 would not start", "cancel the job")
+	viewer.get("", `id="problems"`, "queue-blocked", "job 1 would not start", "cancel the job",
+		`<a href="jobs/1"><code>volley why 1</code></a>`, `href="jobs?state=waiting&amp;queue=default"`)
 }
 
 func TestJobsOfTasksCountForTheirNight(t *testing.T) {
@@ -97,5 +98,45 @@ func TestFlowStandsInForItsSteps(t *testing.T) {
 		if len(rows) != 1 || rows[0].Job != flow || rows[0].Part.GetId() != step {
 			t.Errorf("want only the flow with job %s, got %v", step, rows)
 		}
+	}
+}
+
+func TestProblemsLeadToTheirSubjects(t *testing.T) {
+	for _, c := range []struct{ kind, subject, want string }{
+		{"gpu-failed", "a/b/gpu2", "nodes?node=a%2Fb"},
+		{"node-lost", "a&b", "nodes?node=a%26b"},
+		{"limit-exhausted", "api", "limits#limit-api"},
+		{"pool-paused", "ec2", "pools/ec2"},
+		{"receiver-failing", "ops", "notifications#receiver-ops"},
+		{"coordinator-lost", "c2", ""},
+		{"of-a-later-version", "x", ""},
+	} {
+		if got := new(overviewPage).ProblemAddress(&volleyv1.Problem{Kind: c.kind, Subject: c.subject}); got != c.want {
+			t.Errorf("%s leads to %q, want %q", c.kind, got, c.want)
+		}
+	}
+}
+
+func TestFolderHidesWhatIsEmpty(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	u := c.signIn(t, pki.Submitter, "ann")
+	const ofCluster = `(No worker is connected|Waiting tasks|Use by user|Queues over time|<details>)`
+	if got := findGroups(u.get(""), ofCluster); got != "No worker is connected Waiting tasks Use by user Queues over time" {
+		t.Errorf("a cluster shows %q", got)
+	}
+	u.console.options.IsFolder = true
+	if got := findGroups(u.get("", `href="./pools"`), ofCluster); got != "<details>" {
+		t.Errorf("a folder shows %q", got)
+	}
+	if strings.Contains(u.get("limits"), "<details>") {
+		t.Error("the current section is put away")
+	}
+	id := u.submit("run: 'true'")
+	u.get("", "No worker is connected", "Waiting tasks")
+	defer c.startWorker(worker.Config{Name: "laptop"})()
+	u.await(id)
+	if got := findGroups(u.get("jobs/"+id)+u.get("usage"), `(>Cost<|GPU hours)`); got != "" {
+		t.Errorf("without prices and GPUs, the pages have %q", got)
 	}
 }

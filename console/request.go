@@ -41,6 +41,8 @@ type request struct {
 	Root string
 	// User and Role are those of the client's credential.
 	User, Role string
+	// IsFolder is Options.IsFolder.
+	IsFolder bool
 }
 
 // CanChange reports whether to show buttons. The coordinator decides whether a change is allowed.

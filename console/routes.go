@@ -2,6 +2,8 @@
 
 package console
 
+import "slices"
+
 // addRoutes registers every address below the console's secret path.
 func (s *Server) addRoutes() {
 	// Jobs.
@@ -52,6 +54,19 @@ func (s *Server) addRoutes() {
 
 // A navSection is an entry of the navigation. Name is English, and Icon an SVG path of 16 by 16.
 type navSection struct{ Path, Name, Icon string }
+
+// navigation has the entries that are always Shown, and those under "More".
+type navigation struct{ Shown, More []navSection }
+
+// chooseNavigation puts away the sections that a folder seldom uses, unless one of them is the current one.
+func chooseNavigation(isFolder bool, current string) navigation {
+	all := sections()
+	first := slices.IndexFunc(all, func(s navSection) bool { return s.Path == "pools" })
+	if !isFolder || slices.ContainsFunc(all[first:], func(s navSection) bool { return s.Path == current }) {
+		return navigation{Shown: all}
+	}
+	return navigation{all[:first], all[first:]}
+}
 
 func sections() []navSection {
 	return []navSection{

@@ -38,6 +38,8 @@ type Options struct {
 	Connect Connector
 	// Name tells the user which cluster or folder this is.
 	Name string
+	// IsFolder says that the jobs are those of a folder. The pages then keep what is for a shared cluster out of the way.
+	IsFolder bool
 	// OnOldLink is called when the latest link is opened again or too late. It should print a new one. It may be nil.
 	OnOldLink func()
 	// Checkpoints lists those of a task from their store, oldest first. If it is nil, pages name only the newest.
@@ -138,7 +140,7 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, title, reason st
 }
 
 func (s *Server) newRequest(r *http.Request) *request {
-	return &request{Request: r, language: chooseLanguage(r), Root: s.root}
+	return &request{Request: r, language: chooseLanguage(r), Root: s.root, IsFolder: s.options.IsFolder}
 }
 
 // withSession gives the request its client and user while use runs.

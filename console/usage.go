@@ -113,13 +113,29 @@ func (p usagePage) NameOf(row *volleyv1.UsageRow) string {
 	return cmp.Or(usagereport.NameOf(row, p.By), "-")
 }
 
-// FiguresOf returns the cells of a row.
-func (usagePage) FiguresOf(row *volleyv1.UsageRow) []string {
-	format := usagereport.FormatFigure
-	return []string{
-		format(row.GetGpuHeldHours()), format(row.GetGpuBusyHours()), usagereport.FormatLoad(row),
-		format(row.GetCpuHeldHours()), format(row.GetWaitedHours()), format(row.GetCost()),
+// A usageColumn writes the cell of a row, or of the total.
+type usageColumn struct {
+	Heading string
+	Figure  func(*volleyv1.UsageRow) string
+}
+
+// Columns leaves out those of GPUs and of the cost in a month without any.
+func (p usagePage) Columns() (columns []usageColumn) {
+	type row = *volleyv1.UsageRow
+	add := func(heading string, figure func(row) float64) {
+		columns = append(columns, usageColumn{heading, func(r row) string { return usagereport.FormatFigure(figure(r)) }})
 	}
+	if p.Sum.GetGpuHeldHours() > 0 {
+		add(p.T("GPU hours held"), row.GetGpuHeldHours)
+		add(p.T("GPU hours busy"), row.GetGpuBusyHours)
+		columns = append(columns, usageColumn{p.T("GPU load"), usagereport.FormatLoad})
+	}
+	add(p.T("CPU hours held"), row.GetCpuHeldHours)
+	add(p.T("Hours waited"), row.GetWaitedHours)
+	if p.Sum.GetCost() > 0 {
+		add(p.T("Cost"), row.GetCost)
+	}
+	return columns
 }
 
 func writeUsageCSV(w http.ResponseWriter, r *request) error {

@@ -61,7 +61,7 @@ func runConsole(ctx context.Context, a *app, listen string, onlyPrint bool) erro
 		return err
 	}
 	defer sessions.Close()
-	options := console.Options{Connect: sessions.Connect, Name: sessions.Name, Checkpoints: newCheckpointLister(a, sessions.Location.Dir)}
+	options := console.Options{Connect: sessions.Connect, Name: sessions.Name, IsFolder: sessions.Location.Dir != "", Checkpoints: newCheckpointLister(a, sessions.Location.Dir)}
 	link, stop := startConsole(a, listener, options)
 	defer stop()
 	a.printf("%s\n", link)

@@ -98,7 +98,9 @@ func runDev(ctx context.Context, a *app, listen, consoleAddr string, jobs int, f
 		a.printf("  AWS Batch        eval \"$(volley aws env)\" points clients at %s\n", url)
 	}
 	if pages != nil {
-		link, stop := startConsole(a, pages, console.Options{Connect: console.Connect(in.Client()), Name: filepath.Base(filepath.Dir(in.Dir())), Checkpoints: newCheckpointLister(a, in.Dir())})
+		link, stop := startConsole(a, pages, console.Options{
+			Connect: console.Connect(in.Client()), Name: filepath.Base(filepath.Dir(in.Dir())), IsFolder: true, Checkpoints: newCheckpointLister(a, in.Dir()),
+		})
 		defer stop()
 		a.printf("  console          %s\n", link)
 	}
