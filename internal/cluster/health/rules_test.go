@@ -120,7 +120,7 @@ func TestRules(t *testing.T) {
 		for _, p := range FindProblems(f) {
 			isTested[p.GetKind()] = true
 			found = append(found, strings.TrimSpace(p.GetKind()+" "+p.GetSubject()))
-			if placeholder.MatchString(p.GetRemedy()) && p.GetKind() != "transfers-stalled" {
+			if placeholder.MatchString(p.GetRemedy()) {
 				t.Errorf("%s: a command cannot be copied: %s", tc.name, p.GetRemedy())
 			}
 			if p.GetRemedy() == "" || len(p.GetText()) > 2*maxTextBytes || strings.Contains(p.GetText(), "\n") {

@@ -170,7 +170,7 @@ var (
 		Name:          "transfers-stalled",
 		Severity:      Warning,
 		Meaning:       "Tasks wait because inputs, outputs or checkpoints cannot be moved.",
-		Remedy:        "check the store, the coordinators' disks and the network; `volley why JOB` and the worker's log have the error",
+		Remedy:        "check the store, the coordinators' disks and the network; `volley why` of a job that runs there, and the worker's log, have the error",
 		IsOutsideJobs: true,
 	})
 	QueueBlocked = define(topicClusterProblems, &Kind{
