@@ -41,7 +41,7 @@ type Ledger struct {
 	stateDir, path   string
 	// pointers are the files that lead other names to this ledger.
 	pointers []string
-	stored           storedLedger
+	stored   storedLedger
 	// isUnchanged caches the answers of findUnchanged.
 	isUnchanged map[*entry]bool
 }

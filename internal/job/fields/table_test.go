@@ -17,14 +17,14 @@ import (
 // path leads from a JobSpec to one field.
 type path []protoreflect.FieldDescriptor
 
-// allPaths has each field once for each way to it, except the ways through the jobs of steps.
+// allPaths has each field once for each way to it, except the ways through the jobs of steps and Sweep.as_written.
 func allPaths() (all []path) {
 	var walk func(protoreflect.MessageDescriptor, path)
 	walk = func(d protoreflect.MessageDescriptor, outer path) {
 		for i := range d.Fields().Len() {
 			p := append(slices.Clone(outer), d.Fields().Get(i))
 			all = append(all, p)
-			if inner := p.last().Message(); inner != nil && inner != jobDescriptor() {
+			if inner := p.last().Message(); inner != nil && inner != jobDescriptor() && inner != d {
 				walk(inner, p)
 			}
 		}
