@@ -446,7 +446,7 @@ var table = []message{
 		{"of_record", 9, nobody, 0, ""},
 		{"bundle", 9, nobody, 0, ""},
 		{"prefers_node_folder", 9, nobody, 0, ""},
-		{"code_digest", 11, nobody, 0, ""},
+		{"code_digest", 11, nobody, incidental, ""},
 	}},
 	{"JobInputs", []row{
 		{"sources", 8, nobody, 0, ""},
@@ -730,7 +730,7 @@ var table = []message{
 		{"copied", 8, nobody, 0, ""},
 		{"changed_entry", 8, nobody, 0, ""},
 		{"digest_with_litter", 6, nobody, 0, ""},
-		{"code_digest", 11, nobody, 0, ""},
+		{"code_digest", 11, nobody, incidental, ""},
 		{"indirect", 6, nobody, 0, ""},
 	}},
 	{"Upstream", []row{
