@@ -113,7 +113,7 @@ func chooseBestPoints(ctx context.Context, c *client.Client, j *Job, dependencie
 	if err != nil {
 		return nil, refuse(err)
 	}
-	j.ChosenPoints = describeChoices(subject, source, chooser.Choices())
+	j.ChosenPoints = describeChoices(source, chooser.Choices())
 	if source.GetState() != volleyv1.JobState_JOB_STATE_SUCCEEDED {
 		warnings = append(warnings, finding.BestPointsIncomplete.New(source.GetId(), subject+" has not succeeded, so the best points are those of its tasks that have"))
 	}
@@ -128,9 +128,28 @@ func chooseBestPoints(ctx context.Context, c *client.Client, j *Job, dependencie
 	return warnings, nil
 }
 
+// describeSource tells a search from a quick test of the same name, since a name means the newest job.
+func describeSource(source *volleyv1.Job) string {
+	return render.Clean(fmt.Sprintf("job %s (%s, %s, submitted %s)",
+		source.GetId(), source.GetName(), render.Plural(source.GetSize(), "trial"), render.Time(source.GetCreatedAt())))
+}
+
+// describeAwaitedSource returns Job.ChosenPoints for a sweep whose dependencies, which are given with their ids, have not ended.
+func describeAwaitedSource(ctx context.Context, c *client.Client, dependencies []*volleyv1.Dependency) []string {
+	i := slices.IndexFunc(dependencies, (*volleyv1.Dependency).GetGivesRecords)
+	if i < 0 {
+		return nil
+	}
+	d, err := c.Job(ctx, client.Ref{ID: dependencies[i].GetJobId()})
+	if err != nil {
+		return nil // the submit reports a lasting error
+	}
+	return []string{"it will take its points from " + describeSource(d.GetJob())}
+}
+
 // describeChoices returns Job.ChosenPoints.
-func describeChoices(subject string, source *volleyv1.Job, choices []bestpoints.Choice) []string {
-	lines := []string{fmt.Sprintf("it takes %s from %s:", render.Plural(uint64(len(choices)), "best point"), subject)}
+func describeChoices(source *volleyv1.Job, choices []bestpoints.Choice) []string {
+	lines := []string{fmt.Sprintf("it takes %s from %s:", render.Plural(uint64(len(choices)), "best point"), describeSource(source))}
 	for _, choice := range choices[:min(len(choices), maxNamedPoints)] {
 		lines = append(lines, fmt.Sprintf("  %s  %s", client.ChildRef(source, choice.Index), render.Clean(text.Clip(strings.Join(choice.Values, " "), 300))))
 	}

@@ -74,7 +74,7 @@ type Job struct {
 	Response *volleyv1.SubmitJobResponse
 	// Findings are what was found so far in the job and its steps, after their rules.
 	Findings []*volleyv1.Finding
-	// ChosenPoints are lines that name the job whose best points Prepare has taken, and those points.
+	// ChosenPoints are lines that name the job whose best points Prepare has taken, and those points; or the job that it waits for.
 	ChosenPoints []string
 	// RunOnceNote says that the job's schedule is not created; empty for other jobs.
 	RunOnceNote string

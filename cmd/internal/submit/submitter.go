@@ -274,6 +274,9 @@ func (s *Submitter) finishUnlessWaiting(ctx context.Context, j *Job) error {
 		if err != nil && j.options.DryRun && j.Data != nil { // a job file can be checked without its dependencies
 			j.Spec.Deferred = nil
 		}
+		if j.Spec.GetDeferred().GetBestPoints() > 0 {
+			j.ChosenPoints = describeAwaitedSource(ctx, s.Client, dependencies.GetDependsOn())
+		}
 		return nil
 	}
 	if j.Data != nil && dependencies.GetSatisfiedMs() > time.Since(j.loadedAt).Milliseconds() {
