@@ -31,7 +31,12 @@ const (
 	Doubtful
 	// Executed: Python has run the file as a script or a module.
 	Executed
+	// FirstNoteFlag and all above it belong to package trialfiles.
+	FirstNoteFlag
 )
+
+// IsNote reports whether an entry is a note of package trialfiles. Those decide warnings, and never what is reused.
+func IsNote(use *volleyv1.PathUse) bool { return use.GetUses() >= FirstNoteFlag }
 
 // The flags of Reads.gaps.
 const (
@@ -113,6 +118,9 @@ func Merge(known, more *volleyv1.Reads) *volleyv1.Reads {
 		if was == nil {
 			was = findUseNear(known, use.GetPath(), i)
 		}
+		if was == nil && IsNote(use) && !hasRoomForNote(count, use) {
+			continue
+		}
 		if was == nil && (count >= maxPaths || len(use.GetPath()) > MaxPathBytes) {
 			gaps |= OpensUnknown | LookupsUnknown
 			continue
@@ -132,6 +140,11 @@ func Merge(known, more *volleyv1.Reads) *volleyv1.Reads {
 	paths = slices.AppendSeq(paths, maps.Values(changed))
 	slices.SortFunc(paths, func(a, b *volleyv1.PathUse) int { return strings.Compare(a.GetPath(), b.GetPath()) })
 	return &volleyv1.Reads{Paths: paths, Gaps: gaps}
+}
+
+// hasRoomForNote keeps the notes of many nodes from making a gap, which would run tasks again.
+func hasRoomForNote(count int, note *volleyv1.PathUse) bool {
+	return count < maxPaths*3/4 && len(note.GetPath()) <= MaxPathBytes
 }
 
 // findUseNear is FindUse with a guess of the position: the runs of one job mostly have the same names.

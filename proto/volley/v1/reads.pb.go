@@ -147,18 +147,18 @@ func (x *Reads) GetNodeFacts() []*NodeFact {
 // PathUse is what tasks did with a file, a folder or a Python module.
 type PathUse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Spelled as in Provenance, or the name of a module in lower case.
+	// Spelled as in Provenance, or a module in lower case. A note has ">" or "<" first.
 	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
-	// Bit flags. 1: read; 2: looked for in vain; 4: listed; 8: searched for
-	// modules; 16: written; 32: asked for as a module; 64: a folder with too many
-	// used files to name; 128: opened, perhaps by a process that is no task.
+	// Bit flags. 1: read; 2: looked for in vain; 4: listed; 8: searched for modules; 16: written;
+	// 32: asked for as a module; 64: a folder with too many used files to name; 128: opened, perhaps
+	// by a process that is no task. Higher ones make it a note for warnings: see package trialfiles.
 	Uses uint32 `protobuf:"varint,2,opt,name=uses,proto3" json:"uses,omitempty"`
 	// Of a path that is used in place: a hash of its size and modification time.
 	// 0: not known; 1: it does not exist; 2: tasks have seen different states.
 	Stamp uint64 `protobuf:"fixed64,3,opt,name=stamp,proto3" json:"stamp,omitempty"`
 	// Of a listed folder with a `stamp`: a hash of its entries other than litter,
 	// such as .DS_Store. The folder is unchanged if either is. 0 and 2 are as for
-	// `stamp`. Older coordinators may ignore it.
+	// `stamp`. Of a note: a hash of its trial. Older coordinators may ignore it.
 	EntriesStamp  uint64 `protobuf:"fixed64,4,opt,name=entries_stamp,json=entriesStamp,proto3" json:"entries_stamp,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
