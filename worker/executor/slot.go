@@ -651,7 +651,7 @@ func (s *Slot) buildCommand(c *execution) error {
 	if err != nil {
 		return err
 	}
-	s.reads.beginProcess(c, s.workdir.TreeIn(c.attemptDir), b.env)
+	s.reads.beginProcess(c, s.workdir.TreeIn(c.attemptDir), b)
 	s.spec = runner.Spec{
 		Path:    program,
 		Args:    b.args,

@@ -4,9 +4,11 @@ package executor
 
 import (
 	"context"
+	"slices"
 
 	"github.com/volley-batch/volley/internal/job/nodefacts"
 	"github.com/volley-batch/volley/internal/job/reads"
+	"github.com/volley-batch/volley/internal/job/trialfiles"
 	"github.com/volley-batch/volley/internal/sys/filerights"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/internal/outputfiles"
@@ -80,12 +82,23 @@ func (r *slotReads) beginTask(p *Processes, t *Task) {
 }
 
 // beginProcess is called when its directory and all its other variables are ready.
-func (r *slotReads) beginProcess(c *execution, tree *stage.Tree, env taskreads.Environment) {
+func (r *slotReads) beginProcess(c *execution, tree *stage.Tree, command *commandBuilder) {
 	if r.observer != nil {
 		isNewDir := c.attemptDir != "" && (tree == nil || tree != r.tree)
-		r.observer.Begin(c.dir, !r.isWatching || isNewDir, env)
+		r.observer.Begin(c.dir, !r.isWatching || isNewDir, command.env)
 		r.isWatching, r.tree = true, tree
+		if trialfiles.HasTrials(c.task.Spec) && c.task.Spec.GetContainer() == nil { // paths in an image mean other files
+			r.observer.BeginTrial(func() taskreads.Trial { return describeTrial(c, command) })
+		}
 	}
+}
+
+func describeTrial(c *execution, command *commandBuilder) taskreads.Trial {
+	trial := taskreads.Trial{Point: c.parameters, Command: slices.Clone(command.args), Env: slices.Clone(command.env.Env())}
+	if c.task.MultiNode == nil { // ranks are one trial
+		trial.Index = c.task.IndexAt(c.index)
+	}
+	return trial
 }
 
 // endTask gives a result the reads of its job so far.

@@ -29,6 +29,10 @@ const (
 	recordListed     = "l"
 	recordSearched   = "s" // the import system has listed a folder
 	recordWritten    = "w"
+	recordReplaced   = "o" // a file was truncated, or another renamed to it
+	recordRepeated   = "O" // and once more
+	recordUpdated    = "a" // one was opened for writing with its content, as to append
+	recordUnasked    = "u" // the next miss of this path is not the program's own question
 	recordModule     = "i"
 	recordExecuted   = "c" // the code of a file was run, as a script or a module
 	recordAtStart    = "b" // a module that Python has loaded before the program began
@@ -78,6 +82,7 @@ type hookLog struct {
 type hookRecord struct {
 	kind, name string
 	stamp      uint64
+	size       int64
 	modified   int64 // in Unix nanoseconds
 }
 
@@ -117,7 +122,7 @@ func (l *hookLog) readRecords(visit func(hookRecord)) bool {
 		}
 		size, _ := strconv.ParseInt(fields[1], 10, 64) // a wrong stamp counts as a change
 		modified, _ := strconv.ParseInt(fields[2], 10, 64)
-		visit(hookRecord{kind: fields[0], name: fields[3], stamp: reads.StampOf(size, modified), modified: modified})
+		visit(hookRecord{kind: fields[0], name: fields[3], stamp: reads.StampOf(size, modified), size: size, modified: modified})
 	}
 }
 

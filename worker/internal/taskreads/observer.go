@@ -30,6 +30,7 @@ type Observer struct {
 	dir       string   // where the process has started
 	lookups   dataLookups
 	originals *originalReads // of the last process; nil: it has no copy of a project on this node
+	trial     *trialWatch    // of the running process; nil: it is not looked at
 	isRunning bool
 	hasHook   bool // the job's program has loaded the hook
 	isBlind   bool // a folder with inputs could not be watched
@@ -63,6 +64,7 @@ func (o *Observer) Begin(dir string, hasNewFolders bool, env Environment) {
 	watch.takeOpens(&o.opens, true) // those so far are the worker's own
 	o.dir, o.isRunning, o.hasHook = dir, true, false
 	o.originals = beginOriginalReads(o.job, dir, env)
+	o.trial = nil
 	if o.log == nil {
 		return
 	}
@@ -75,6 +77,15 @@ func (o *Observer) Begin(dir string, hasNewFolders bool, env Environment) {
 		own = ":" + own
 	}
 	env.Set("PYTHONPATH", o.monitor.hookDir()+own)
+}
+
+// BeginTrial follows Begin in a job for which trialfiles.HasTrials holds. describe is called if the process is looked at.
+func (o *Observer) BeginTrial(describe func() Trial) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.job.trials.admitProcess() {
+		o.trial = newTrialWatch(o.job, o.dir, describe())
+	}
 }
 
 // watchFolders is called under mu.
@@ -108,7 +119,27 @@ func (o *Observer) pathOfFolder(dir, name string) string {
 func (o *Observer) End() {
 	if o != nil {
 		o.collectUses(false)
+		o.endTrial()
 	}
+}
+
+// endTrial looks at files without the Recorder's lock, for which the other tasks of the job would wait.
+func (o *Observer) endTrial() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	trial := o.trial
+	o.trial = nil
+	if trial == nil {
+		return
+	}
+	at := o.findPlaces()
+	isOwn := func(abs string) bool {
+		name, isCopy := o.nameOf(abs, at)
+		return name == "" || isCopy
+	}
+	var notes []*volleyv1.PathUse
+	o.job.Rights.Try(func() { notes = trial.listNotes(isOwn) })
+	o.job.trials.publish(notes, o.job.addNote)
 }
 
 // Record returns Recorder.Record, with all that a running process has done so far.
@@ -209,7 +240,9 @@ func (o *Observer) collectUses(goesOn bool) {
 	}
 	for event := range opened {
 		o.addOpen(event, opened)
+		o.trial.noteOpen(event)
 	}
+	o.trial.notePrograms(o.hasHook && o.job.isPythonAlone())
 	if !goesOn {
 		o.job.Rights.Try(func() { o.lookups.addToRecord(o.job) })
 		o.originals.removeLinks()
@@ -224,12 +257,17 @@ func withRealPath(dir string) [2]string {
 	return [2]string{dir, real}
 }
 
+func (o *Observer) findPlaces() *places {
+	return &places{withRealPath(o.dir), withRealPath(o.monitor.DataDir), withRealPath(o.monitor.CacheDir), withRealPath(sharding.StartDir(o.job.spec))}
+}
+
 func (o *Observer) readHookLog() bool {
 	var at *places
 	return o.log.readRecords(func(record hookRecord) {
 		o.originals.noteRecord(record)
+		o.trial.noteRecord(record)
 		switch record.kind {
-		case recordLinked, recordGPULibrary:
+		case recordLinked, recordGPULibrary, recordReplaced, recordRepeated, recordUpdated, recordUnasked:
 		case recordOneNode:
 			o.warning = finding.LauncherConflict.New("torchrun", "torchrun has --standalone or --nnodes=1, so each node runs a training of its own")
 		case recordStarted:
@@ -249,7 +287,7 @@ func (o *Observer) readHookLog() bool {
 			o.job.addUse(reads.PluginModule, reads.Module, 0)
 		default:
 			if at == nil {
-				at = &places{withRealPath(o.dir), withRealPath(o.monitor.DataDir), withRealPath(o.monitor.CacheDir), withRealPath(sharding.StartDir(o.job.spec))}
+				at = o.findPlaces()
 			}
 			o.addPathRecord(record, at)
 		}

@@ -59,6 +59,7 @@ type Recorder struct {
 	subfolders []string
 	beganAt    time.Time
 	original   *originalProject // may be nil
+	trials     trialNotes
 
 	mu       sync.Mutex
 	uses     map[string]*volleyv1.PathUse
@@ -165,6 +166,13 @@ func (r *Recorder) Record() *volleyv1.Reads {
 		r.record = &volleyv1.Reads{Paths: r.record.GetPaths(), Gaps: r.record.GetGaps(), NodeFacts: r.Node.Facts()}
 	}
 	return r.record
+}
+
+// addNote appends a note of package trialfiles to the record.
+func (r *Recorder) addNote(note *volleyv1.PathUse) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.record = &volleyv1.Reads{Paths: append(r.record.GetPaths(), note), Gaps: r.record.GetGaps()}
 }
 
 // The methods below are called under mu.

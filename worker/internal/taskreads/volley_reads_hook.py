@@ -11,7 +11,9 @@ import sys
 import volley_project_copy
 
 HERE = os.path.dirname(__file__)
-MAX_RECORDS = 50000
+MAX_RECORDS = 55000
+# The kinds that only serve warnings end here, and so take at most half as many from the others.
+MAX_RECORDS_WITH_DETAILS = 10000
 IMPORT_SYSTEM = ("importlib._bootstrap", "_frozen_importlib", "zipimport", "importlib.metadata", "importlib_metadata", "pkg_resources")
 # The files that this module reads are in the identities of their records.
 RECORD_READER = "volley._batches.record_file"
@@ -42,9 +44,14 @@ class Log:
             os.truncate(self.path, 0)  # the worker takes a log without its header for a gap
 
     def add(self, kind: str, name: str, has_state: bool = False) -> None:
+        if kind in "oau" and len(self.records) >= MAX_RECORDS_WITH_DETAILS:
+            return
         if len(self.records) >= MAX_RECORDS:
             kind, name, has_state = "x", "", False
         key = "r" if kind == "t" else kind, name  # the open of a file replaces a test for it
+        if kind == "o" and key in self.records:
+            kind = "O"
+            key = kind, name
         known = self.records.get(key)
         if known is not None and not (kind == "r" and known.startswith(b"t")):
             return
@@ -57,6 +64,8 @@ class Log:
                     kind = "d"
             except OSError:
                 kind = "m"
+                if is_side_effect_of_copy():
+                    self.add("u", name)
         record = os.fsencode(" ".join((kind, str(size), str(modified), name))) + b"\0"
         self.append(record)
         self.records[key] = record
@@ -100,6 +109,7 @@ class Log:
     def continue_in_next_task(self) -> None:
         """Begin the log of a task that was forked from a process of an earlier one."""
         self.records = {key: record for key, record in self.records.items() if not (key[1] + "/").startswith(self.workdir)}
+        self.records = {key: record for key, record in self.records.items() if key[0] not in "oOa"}  # the earlier task's own work
         self.path = os.environ["VOLLEY_READS"]
         self.append(b"".join(self.records.values()))
 
@@ -110,6 +120,18 @@ def is_called_by(modules: "tuple[str, ...]", depth: int) -> bool:
         return str(sys._getframe(2 + depth).f_globals.get("__name__")).startswith(modules)
     except ValueError:
         return False
+
+
+def is_side_effect_of_copy() -> bool:
+    """Report whether shutil or realpath looks at a path, as they do before a write, and not the program itself."""
+    frame = sys._getframe(2)
+    for _ in range(6):
+        if frame.f_globals.get("__name__") == "shutil" or frame.f_code.co_name in ("realpath", "_joinrealpath", "resolve"):
+            return True
+        if frame.f_back is None:
+            break
+        frame = frame.f_back
+    return False
 
 
 EVENTS = frozenset((
@@ -127,6 +149,7 @@ def on_event(event: str, args: tuple) -> None:
                 return
             if args[2] & (os.O_WRONLY | os.O_RDWR | os.O_TRUNC):
                 volley_project_copy.project.replace_link(args[0], keeps_content=not args[2] & os.O_TRUNC)
+                log.add_path("o" if args[2] & os.O_TRUNC else "a", args[0])
             if args[2] & (os.O_WRONLY | os.O_TRUNC | os.O_EXCL):
                 log.add_path("w", args[0])
             elif not (is_called_by(("linecache",), 1) and str(args[0]).endswith(".py")):  # it only quotes a line in a warning
@@ -145,6 +168,8 @@ def on_event(event: str, args: tuple) -> None:
             log.add_path("r", first + b"".join(bytes([int(part[:2], 16)]) + part[2:] for part in escaped))
         elif event in ("sqlite3.connect", "os.link"):
             log.add_path("r", args[0])
+            if event == "sqlite3.connect":
+                log.add_path("a", args[0])
         elif event in ("os.listdir", "os.scandir"):
             if is_called_by(IMPORT_SYSTEM, 0):
                 log.add_path("s", args[0] or ".")
@@ -155,6 +180,8 @@ def on_event(event: str, args: tuple) -> None:
             if not is_called_by((volley_project_copy.__name__,), 0):
                 log.add_path("w", args[0])
                 log.add_path("w", args[1])
+                if event == "os.rename":
+                    log.add_path("o", args[1])
         elif event == "volley.forked":
             log.continue_in_next_task()
             volley_project_copy.project.continue_in_next_task()
