@@ -220,7 +220,7 @@ var layers = []layer{
 	},
 	{folder: "coordinator/internal/notify/channel", allow: []string{"proto", "internal"}, reason: "it sends one message, and knows no job"},
 	{
-		folder: "coordinator/internal/jobwarnings", allow: []string{"proto", "internal", "internal/job/missedreads", "coordinator/state", "coordinator/internal/taskwaits"},
+		folder: "coordinator/internal/jobwarnings", allow: []string{"proto", "sharding", "internal", "internal/job/missedreads", "coordinator/state", "coordinator/internal/taskwaits"},
 		reason: "responses and notifications have the same warnings",
 	},
 	{
