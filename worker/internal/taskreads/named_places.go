@@ -68,7 +68,9 @@ func (p *namedPlaces) addScript(abs string) {
 // findChanged returns changed files by their paths without links, and whether the texts have their names. more are
 // further places. Those for which isOwn holds are left out.
 func (p *namedPlaces) findChanged(more []string, isOwn func(abs string) bool, isChanged func(fs.FileInfo) bool) map[string]bool {
-	found, isVisited := map[string]bool{}, map[string]bool{}
+	found := map[string]bool{}
+	isVisited := map[string]bool{}
+	var files []string // the places that are changed files
 	for _, place := range slices.Concat(p.listPlaces(), more) {
 		real, err := filepath.EvalSymlinks(place)
 		if err != nil || isVisited[real] || isOwn(real) {
@@ -83,7 +85,13 @@ func (p *namedPlaces) findChanged(more []string, isOwn func(abs string) bool, is
 				found[abs] = found[abs] || p.words[filepath.Base(abs)]
 			}
 		case isChanged(info):
-			found[real] = true
+			files = append(files, real)
+		}
+	}
+	hasOwnFile := slices.ContainsFunc(files, p.isFileOfPoint) // then a script may list those of all points
+	for _, abs := range files {
+		if !hasOwnFile || p.isFileOfPoint(abs) {
+			found[abs] = true
 		}
 	}
 	return found
@@ -112,7 +120,7 @@ func (p *namedPlaces) listPlaces() (places []string) {
 		}
 	}
 	for _, w := range p.spec.GetProvenance().GetWatched() {
-		if !w.GetCopied() {
+		if !w.GetCopied() && len(w.GetTasks()) == 0 { // the others are in the commands of their tasks
 			places = append(places, provenance.AbsolutePath(p.spec, w.GetPath()))
 		}
 	}
@@ -181,6 +189,10 @@ func (p *namedPlaces) listEntries(dir string) []fs.DirEntry {
 	}
 	p.looksLeft -= 1 + len(entries)
 	return entries
+}
+
+func (p *namedPlaces) isFileOfPoint(abs string) bool {
+	return p.isNamedAfterPoint(filepath.Base(abs)) || p.isNamedAfterPoint(filepath.Base(filepath.Dir(abs)))
 }
 
 // isNamedAfterPoint reports whether a value is a whole part of a name: "adam" in model_adam.pt, but not "a".

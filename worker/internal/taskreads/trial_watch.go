@@ -236,7 +236,8 @@ func (w *trialWatch) addChangedFiles(isOwn func(abs string) bool) {
 
 // relateFiles sets what follows for a file from the others.
 func (w *trialWatch) relateFiles() {
-	downloadFolders, writtenSeries := map[string]bool{}, map[string]bool{}
+	downloadFolders := map[string]bool{}
+	writtenSeries := map[string]bool{}
 	for abs, f := range w.files {
 		if f.Missed && f.Replaced == 1 && f.Role == trialfiles.Data {
 			downloadFolders[path.Dir(abs)] = true

@@ -3,6 +3,7 @@
 package taskreads
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -35,7 +36,8 @@ func runTwoTrials(t *testing.T, files map[string]string, overlap bool) (subjects
 	if files["main.py"] != "" {
 		command = []string{"python3", "main.py"}
 	}
-	scratch, sent := t.TempDir(), time.Now().Add(-time.Hour)
+	scratch := t.TempDir()
+	sent := time.Now().Add(-time.Hour)
 	var job *Recorder
 	var observers []*Observer
 	var runs []func()
@@ -151,13 +153,22 @@ func TestContentDecidesForTrialsInARow(t *testing.T) {
 	}
 }
 
-func TestFilesNamedAfterPointsAreNotTakenForOwn(t *testing.T) {
+func TestFilesOfOtherPointsAreLeftOut(t *testing.T) {
 	t.Parallel()
-	k := newTask(t, map[string]string{"a/adam/best.pt": "", "a/sgd/best.pt": "", "b/best.pt": "", "b/adamant.pt": ""})
-	p := &namedPlaces{spec: k.spec, trial: Trial{Command: []string{"--out=" + k.dir}}, ownValues: []string{"adam"}, words: map[string]bool{}, looksLeft: maxLooks}
-	found := p.findChanged(nil, func(string) bool { return false }, func(os.FileInfo) bool { return true })
-	if _, ok := found[withRealPath(k.dir)[1]+"/b/best.pt"]; !ok || len(found) != 2 {
-		t.Errorf("found %v", found)
+	k := newTask(t, map[string]string{"a/adam/best.pt": "", "a/sgd/best.pt": "", "b/best.pt": "", "b/adamant.pt": "", "b/last-0.2.pt": ""})
+	dir := withRealPath(k.dir)[1]
+	k.spec.Provenance.Watched = []*volleyv1.WatchedPath{{Path: dir + "/b/last-0.2.pt", Tasks: []uint64{1, 1}}}
+	for command, want := range map[string][]string{
+		"--out=$D":                           {dir + "/b/adamant.pt", dir + "/b/best.pt"},
+		"$D/a/adam/best.pt $D/a/sgd/best.pt": {dir + "/a/adam/best.pt"},
+		"$UNSET" + dir:                       nil,
+	} {
+		p := newNamedPlaces(NewRecorder(k.spec), Trial{Command: []string{command}, Env: []string{"D=" + dir}})
+		p.ownValues = []string{"adam"}
+		found := p.findChanged(nil, func(string) bool { return false }, func(os.FileInfo) bool { return true })
+		if got := slices.Sorted(maps.Keys(found)); !slices.Equal(got, want) {
+			t.Errorf("%s: found %q, want %q", command, got, want)
+		}
 	}
 }
 
