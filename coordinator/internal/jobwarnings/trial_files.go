@@ -25,7 +25,8 @@ func compareScores(j *state.Job) trialfiles.Scores {
 		return trialfiles.FewScores
 	}
 	reported, _ := j.AppendReported(nil, sharding.Run{Count: j.Size}, j.Spec.GetMetric().GetName())
-	scores, first := trialfiles.FewScores, math.NaN()
+	scores := trialfiles.FewScores
+	first := math.NaN()
 	for _, r := range reported {
 		switch {
 		case !r.OfMetric:

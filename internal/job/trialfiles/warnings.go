@@ -85,7 +85,8 @@ func Warnings(job Job, records []*volleyv1.Reads) (warnings []*volleyv1.Finding)
 	var shared, sent, inPlace []string
 	for _, note := range sumNotes(records) {
 		c := sumCase{job, note}
-		mark, name := note.GetPath()[:1], note.GetPath()[1:]
+		mark := note.GetPath()[:1]
+		name := note.GetPath()[1:]
 		switch {
 		case mark == writeMark && decide(sharedRules, c).outcome:
 			shared = append(shared, name)

@@ -17,7 +17,8 @@ func TestNotesOfTwoNodesAddUp(t *testing.T) {
 	t.Parallel()
 	job := Job{Spec: &volleyv1.JobSpec{Space: &volleyv1.Space{Kind: &volleyv1.Space_Sweep{Sweep: &volleyv1.Sweep{}}}}}
 	recordOf := func(point string) *volleyv1.Reads {
-		trial, written := StampOfTrial([]byte(point)), Use{Replaced: 1}
+		trial := StampOfTrial([]byte(point))
+		written := Use{Replaced: 1}
 		return &volleyv1.Reads{Paths: []*volleyv1.PathUse{
 			WriteNote("/s/a.bin", trial, written), WriteNote("/s/best.pt", trial, written), WriteNote("/s/"+point, trial, written),
 			StartNote("last.pt", trial, Use{ReadOld: true, Replaced: 1, IsInput: true}),
@@ -31,7 +32,7 @@ func TestNotesOfTwoNodesAddUp(t *testing.T) {
 	if diff := cmp.Diff([]string{
 		"several points share /s/best.pt, /s/a.bin, so one can load or overwrite what another has written: " + finding.TrialsShareFile.Remedy,
 		"tasks begin with last.pt from before this job, so they may continue an old training in place of their own: " +
-			"to leave it out, name it in `outputs`, as in `outputs: [last.pt]`, or in .volleyignore",
+			"to leave it out, name it in `outputs`, as in `outputs: [last.pt]`",
 	}, finding.Sentences(got)); diff != "" {
 		t.Error(diff)
 	}

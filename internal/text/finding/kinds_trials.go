@@ -12,10 +12,12 @@ var (
 		Separator: ": ",
 	})
 	TrialsStartFromSave = define(topicWritten, &Kind{
-		Name:      "trials-start-from-save",
-		Severity:  Critical,
-		Meaning:   "The tasks of a sweep, an array or a multi-node job have loaded a save that was there before, such as that of a run by hand. Ignore this kind if they should.",
-		Remedy:    "to leave it out, name it in `outputs`, as in `outputs: [<outputs>]`, or in .volleyignore",
-		Separator: ": ",
+		Name:           "trials-start-from-save",
+		Severity:       Critical,
+		Meaning:        "The tasks of a sweep, an array or a multi-node job have loaded a save that was there before, such as that of a run by hand. Ignore this kind if they should.",
+		Remedy:         "to leave it out, name it in `outputs`, as in `outputs: [<outputs>]`",
+		CommandRemedy:  "to leave it out, add --set 'outputs=[<outputs>]'",
+		FunctionRemedy: "to leave it out, name it in outputs=[…]",
+		Separator:      ": ",
 	})
 )
