@@ -139,7 +139,9 @@ func (o *Observer) endTrial() {
 	}
 	var notes []*volleyv1.PathUse
 	o.job.Rights.Try(func() { notes = trial.listNotes(isOwn) })
-	o.job.trials.publish(notes, o.job.addNote)
+	for _, sum := range o.job.trials.add(notes) {
+		o.job.addNote(sum)
+	}
 }
 
 // Record returns Recorder.Record, with all that a running process has done so far.

@@ -33,7 +33,7 @@ const (
 )
 
 // trialNotes is what the trials of a job have done with files on this node. The zero value is ready, and it is safe for
-// concurrent use.
+// concurrent use. Its lock is taken under that of the Recorder, so it calls nothing that takes that.
 type trialNotes struct {
 	processes atomic.Int64
 
@@ -73,8 +73,8 @@ func (n *trialNotes) inputNamed(spec *volleyv1.JobSpec, name string) *volleyv1.I
 	return n.inputs[name]
 }
 
-// publish adds the notes of one process, and passes the sums that are new and worth sending to send.
-func (n *trialNotes) publish(notes []*volleyv1.PathUse, send func(*volleyv1.PathUse)) {
+// add takes the notes of one process, and returns the sums that are new and worth sending.
+func (n *trialNotes) add(notes []*volleyv1.PathUse) (news []*volleyv1.PathUse) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.sums == nil {
@@ -95,9 +95,10 @@ func (n *trialNotes) publish(notes []*volleyv1.PathUse, send func(*volleyv1.Path
 		hasRoom := n.sent[name] != nil || len(n.sent) < room
 		if hasRoom && sum != n.sent[name] {
 			n.sent[name] = sum
-			send(sum)
+			news = append(news, sum)
 		}
 	}
+	return news
 }
 
 // contentBefore returns what a process has left that had ended when that of w began.

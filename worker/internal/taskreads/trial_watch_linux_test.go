@@ -179,7 +179,7 @@ func TestNotesOfOwnPathsLeaveRoomForSharedOnes(t *testing.T) {
 	for trial := range maxTrialProcesses {
 		stamp := trialfiles.StampOfTrial([]byte{byte(trial)})
 		path := "/s/" + strconv.Itoa(min(trial, maxTrialProcesses-2))
-		notes.publish([]*volleyv1.PathUse{trialfiles.WriteNote(path, stamp, trialfiles.Use{Replaced: 1})}, func(sum *volleyv1.PathUse) { sent.Paths = append(sent.Paths, sum) })
+		sent.Paths = append(sent.Paths, notes.add([]*volleyv1.PathUse{trialfiles.WriteNote(path, stamp, trialfiles.Use{Replaced: 1})})...)
 	}
 	if len(sent.Paths) != maxSingleNotes+1 || sent.Paths[maxSingleNotes].GetEntriesStamp() != reads.Varies {
 		t.Errorf("sent %v", sent)
