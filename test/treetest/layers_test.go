@@ -46,10 +46,10 @@ var layers = []layer{
 	{folder: "internal/job/tablespec", allow: []string{"proto", "sharding", "internal"}, reason: "pure: a spec in, its description for a table's folder out"},
 	{folder: "internal/job/jobchecks", allow: []string{"proto", "sharding", "internal", "internal/job/tablespec"}, reason: "commands and the console find the same warnings"},
 	{folder: "internal/job/timelimit", allow: []string{}, reason: "a worker and its tasks share this request"},
-	{folder: "internal/job/tpe", allow: []string{"proto", "sharding"}, reason: "pure: results in, points out"},
+	{folder: "internal/job/sampler", allow: []string{"proto", "sharding"}, reason: "pure: results in, points out"},
 	{folder: "internal/job/batchscript", allow: []string{"proto", "sharding", "internal"}, reason: "pure: a script and arguments in, options of sbatch out"},
 	{folder: "internal/job/batchstep", allow: []string{"proto", "sharding", "internal", "internal/job/batchscript", "internal/job/timelimit"}, reason: "it runs inside a task, and knows neither worker nor client"},
-	{folder: "internal/job/bestpoints", allow: []string{"proto", "sharding", "internal", "internal/job/tpe"}, reason: "pure: ranked results in, the points of a sweep out"},
+	{folder: "internal/job/bestpoints", allow: []string{"proto", "sharding", "internal", "internal/job/sampler"}, reason: "pure: ranked results in, the points of a sweep out"},
 	{folder: "internal/job/wandb", allow: []string{"proto", "sharding"}, reason: "pure: a point in, what W&B's agent makes of it out"},
 	{folder: "internal/job/configfile", allow: []string{"proto", "sharding", "internal"}, reason: "pure: a file and a point in, a file out"},
 	{folder: "internal/job/definition", allow: []string{"proto", "sharding"}, reason: "pure: a definition and values in, a JobSpec out"},
@@ -80,7 +80,7 @@ var layers = []layer{
 		reason: "commands and the embedded coordinator compare what tasks have missed with the project",
 	},
 	{
-		folder: "internal/job/jobfile", allow: []string{"internal/job/batchscript", "internal/job/batchstep", "internal/job/missedreads", "internal/job/launcher", "internal/job/bestpoints", "internal/data/export", "internal/job/configfile", "internal/job/wandb", "internal/job/tpe", "proto", "internal/data/delivery", "internal/data/inventory", "sharding", "internal", "internal/job/resumeargs", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/job/pyenv", "internal/data/destination", "internal/data/rowfiles", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
+		folder: "internal/job/jobfile", allow: []string{"internal/job/batchscript", "internal/job/batchstep", "internal/job/missedreads", "internal/job/launcher", "internal/job/bestpoints", "internal/data/export", "internal/job/configfile", "internal/job/wandb", "internal/job/sampler", "proto", "internal/data/delivery", "internal/data/inventory", "sharding", "internal", "internal/job/resumeargs", "internal/job/flow", "internal/job/binding", "internal/job/outputpaths", "internal/job/definition", "internal/job/project", "internal/job/pyenv", "internal/data/destination", "internal/data/rowfiles", "internal/data/tablefolder", "internal/data/dataset", "internal/data/dataset/remote"},
 		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
 	},
 	{folder: "internal/job/query", allow: []string{"internal/data/export", "proto", "sharding", "internal"}, reason: "results in, results out; it makes no call"},
@@ -205,7 +205,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/internal/jobspec",
 		allow: []string{
-			"internal/job/tpe", "internal/job/configfile", "proto", "internal/data/inventory", "sharding", "internal", "internal/job/resumeargs", "internal/job/binding", "internal/job/flow", "internal/data/dataset", "internal/data/dataset/remote", "internal/data/destination", "internal/job/definition",
+			"internal/job/sampler", "internal/job/configfile", "proto", "internal/data/inventory", "sharding", "internal", "internal/job/resumeargs", "internal/job/binding", "internal/job/flow", "internal/data/dataset", "internal/data/dataset/remote", "internal/data/destination", "internal/job/definition",
 			"coordinator/state", "coordinator/internal/request", "coordinator/internal/points",
 		},
 		reason: "a spec is checked by itself, without other jobs or their results",
@@ -235,7 +235,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/internal/grower",
 		allow: []string{
-			"sharding", "internal/job/tpe", "proto", "internal", "internal/data/dataset", "coordinator/state",
+			"sharding", "internal/job/sampler", "proto", "internal", "internal/data/dataset", "coordinator/state",
 			"coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobresults",
 		},
 		reason: "it reads the rows of running jobs, and serves no call",
@@ -265,7 +265,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/internal/planner",
 		allow: []string{
-			"internal/job/tablespec", "internal/job/tpe", "proto", "internal/data/inventory", "sharding", "internal", "internal/job/flow", "internal/data/dataset", "coordinator/blob", "coordinator/state",
+			"internal/job/tablespec", "internal/job/sampler", "proto", "internal/data/inventory", "sharding", "internal", "internal/job/flow", "internal/data/dataset", "coordinator/blob", "coordinator/state",
 			"coordinator/internal/reuse", "coordinator/internal/request", "coordinator/internal/points", "coordinator/internal/jobresults", "coordinator/internal/jobspec", "internal/job/binding", "internal/job/inputdiff",
 		},
 		reason: "it completes a submit that was checked, and serves no call",

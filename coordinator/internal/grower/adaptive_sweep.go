@@ -9,8 +9,8 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/sampler"
 	"github.com/volley-batch/volley/internal/job/score"
-	"github.com/volley-batch/volley/internal/job/tpe"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -26,7 +26,7 @@ type adaptiveSweep struct {
 	spec        *volleyv1.JobSpec
 	wantsPoints chan struct{}
 	// search has the points of the job; nil: they have to be read.
-	search *tpe.Search
+	search *sampler.Search
 	// values has, by task, that of metric.per. It is read again with search.
 	values []string
 }
@@ -51,7 +51,7 @@ func (s *adaptiveSweep) drawWantedPoints(ctx context.Context) error {
 	var (
 		wanted  uint64
 		drawn   []string
-		results []tpe.Result
+		results []sampler.Result
 	)
 	err := jobresults.ViewEarlierJob(ctx, s.engine, s.id, func(j *state.Job) {
 		wanted, drawn, results = state.PointsWanted(j), j.AddedRecords(), resultsOfTasks(j)
@@ -61,7 +61,7 @@ func (s *adaptiveSweep) drawWantedPoints(ctx context.Context) error {
 	}
 	if s.search == nil || s.search.Tasks() != len(drawn) {
 		s.values = nil
-		if s.search, err = tpe.NewSearch(s.spec.GetSpace().GetSweep(), drawn); err != nil {
+		if s.search, err = sampler.NewSearch(s.spec.GetSpace().GetSweep(), drawn); err != nil {
 			return err
 		}
 	}
@@ -77,7 +77,7 @@ func (s *adaptiveSweep) drawWantedPoints(ctx context.Context) error {
 }
 
 // setValues completes the results of a job with metric.per.
-func (s *adaptiveSweep) setValues(results []tpe.Result, drawn []string) error {
+func (s *adaptiveSweep) setValues(results []sampler.Result, drawn []string) error {
 	if !score.IsPerValue(s.spec.GetMetric()) {
 		return nil
 	}
@@ -97,14 +97,14 @@ func (s *adaptiveSweep) setValues(results []tpe.Result, drawn []string) error {
 }
 
 // resultsOfTasks returns one for each task that has a point.
-func resultsOfTasks(j *state.Job) []tpe.Result {
-	results := make([]tpe.Result, len(j.AddedRecords()))
+func resultsOfTasks(j *state.Job) []sampler.Result {
+	results := make([]sampler.Result, len(j.AddedRecords()))
 	for _, block := range j.Blocks() {
 		for _, task := range j.AppendRanked(nil, block) {
 			if j.Spec.GetMetric().GetGoal() == volleyv1.Goal_GOAL_MAX {
 				task.Value = -task.Value
 			}
-			results[task.Index] = tpe.Result{HasLoss: true, Loss: task.Value, StoppedAt: state.EarlyStopOf(j, task.Index).GetStep()}
+			results[task.Index] = sampler.Result{HasLoss: true, Loss: task.Value, StoppedAt: state.EarlyStopOf(j, task.Index).GetStep()}
 		}
 	}
 	return results

@@ -9,7 +9,7 @@
 // records and rows. A new leader reads them all again, and so does this one after an error. An entry names
 // the size of the job, so that one which is late or repeated adds nothing.
 //
-// In the same way it draws the points of adaptive sweeps, with package tpe, whenever state.PointsWanted asks for some,
+// In the same way it draws the points of adaptive sweeps, with package sampler, whenever state.PointsWanted asks for some,
 // and journals them (drawWantedPoints in adaptive_sweep.go).
 //
 // A map whose source is still being listed grows by its client's calls. The grower only ends it if those have stopped

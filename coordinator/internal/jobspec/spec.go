@@ -24,10 +24,10 @@ import (
 	"github.com/volley-batch/volley/internal/job/configfile"
 	"github.com/volley-batch/volley/internal/job/inputtree"
 	"github.com/volley-batch/volley/internal/job/resumeargs"
+	"github.com/volley-batch/volley/internal/job/sampler"
 	"github.com/volley-batch/volley/internal/job/score"
 	"github.com/volley-batch/volley/internal/job/shellenv"
 	"github.com/volley-batch/volley/internal/job/stoprule"
-	"github.com/volley-batch/volley/internal/job/tpe"
 	"github.com/volley-batch/volley/internal/text"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -107,7 +107,7 @@ func Check(spec *volleyv1.JobSpec) (*points.Points, error) {
 		p.Close()
 		return nil, request.Invalid("metric.per is for sweeps of up to %d points, and this one has %d: run a job for each value", score.MaxGroupedTasks, p.Size())
 	}
-	if err := tpe.CheckJob(spec, p.Size()); err != nil {
+	if err := sampler.CheckJob(spec, p.Size()); err != nil {
 		p.Close()
 		return nil, request.Invalid("sweep.sampler: %v", err)
 	}

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
-	"github.com/volley-batch/volley/internal/job/tpe"
+	"github.com/volley-batch/volley/internal/job/sampler"
 	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -88,8 +88,8 @@ func beginSearch(ctx context.Context, pl *Planner, out *plan, now *comparison, b
 	isOtherSearch := !proto.Equal(writtenSweepOf(last), sharding.SweepAsWritten(sweep)) || !proto.Equal(last.GetMetric(), now.Spec.GetMetric())
 	if isFull && isOtherSearch {
 		written := sharding.SweepAsWritten(sweep)
-		sampler := strings.ToLower(strings.TrimPrefix(written.GetSampler().String(), "SAMPLER_"))
-		text := fmt.Sprintf("earlier jobs have drawn all %d points, so %s draws none for the changed sweep", written.GetPoints(), sampler)
+		name := strings.ToLower(strings.TrimPrefix(written.GetSampler().String(), "SAMPLER_"))
+		text := fmt.Sprintf("earlier jobs have drawn all %d points, so %s draws none for the changed sweep", written.GetPoints(), name)
 		if uint64(len(trials.points)) > written.GetPoints() {
 			text += fmt.Sprintf(" (they have %d in its ranges)", len(trials.points))
 		}
@@ -166,7 +166,7 @@ func (t *earlierTrials) add(point sharding.Point, withAnyRepeat bool) {
 
 // beginAdaptiveSearch reports whether no point is left to draw.
 func beginAdaptiveSearch(out *plan, now *comparison, trials *earlierTrials) (isFull bool, _ error) {
-	search, err := tpe.NewSearch(now.Spec.GetSpace().GetSweep(), nil)
+	search, err := sampler.NewSearch(now.Spec.GetSpace().GetSweep(), nil)
 	if err != nil {
 		return false, err
 	}

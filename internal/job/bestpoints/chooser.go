@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/volley-batch/volley/internal/job/tpe"
+	"github.com/volley-batch/volley/internal/job/sampler"
 	"github.com/volley-batch/volley/internal/text"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -122,7 +122,7 @@ func (c *Chooser) ReplaceExamples() (uint64, error) {
 	givenTable(sweep).Cells = c.chosen.cells()
 	space, err := sharding.NewSpace(sweep)
 	if err == nil {
-		err = tpe.CheckJob(c.spec, space.Len())
+		err = sampler.CheckJob(c.spec, space.Len())
 	}
 	if err != nil {
 		return 0, fmt.Errorf("has best points that do not fit this job: %w", err)

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/job/bestpoints"
-	"github.com/volley-batch/volley/internal/job/tpe"
+	"github.com/volley-batch/volley/internal/job/sampler"
 	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -148,7 +148,7 @@ func findStepOrJob(flow *volleyv1.JobSpec, step int, other jobFinder) jobFinder 
 // checkExamples is the rest of checkSweep while examples stand in for the points. What depends on their number or on
 // single values is checked when the points are chosen.
 func checkExamples(r *report, spec *volleyv1.JobSpec, root *node, formats []formatUse, space *sharding.Space) uint64 {
-	if err := tpe.CheckJob(spec, space.Len()); err != nil {
+	if err := sampler.CheckJob(spec, space.Len()); err != nil {
 		r.errorf(root.get("sweep").get("sampler"), "sweep.sampler", "", "%v", err)
 	}
 	checkFormats(r, formats, space)

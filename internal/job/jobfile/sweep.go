@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/data/table"
-	"github.com/volley-batch/volley/internal/job/tpe"
+	"github.com/volley-batch/volley/internal/job/sampler"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -160,7 +160,7 @@ func readSweep(d *decoder, n *node, path string, s jobSpec) {
 		}
 	}
 	if sw.Sampler == volleyv1.Sampler_SAMPLER_TPE {
-		sw.StartupPoints = cmp.Or(sw.StartupPoints, tpe.DefaultStartupPoints)
+		sw.StartupPoints = cmp.Or(sw.StartupPoints, sampler.DefaultStartupPoints)
 	} else {
 		refuse("startupPoints", "remove it, or write `sampler: tpe`")
 	}

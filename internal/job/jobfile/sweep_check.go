@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/volley-batch/volley/internal/job/tpe"
+	"github.com/volley-batch/volley/internal/job/sampler"
 	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -49,7 +49,7 @@ func checkSweep(r *report, spec *volleyv1.JobSpec, root *node, sw *volleyv1.Swee
 		r.errorf(root.entry("sweep").key, "sweep", "divide it into several jobs", "the sweep has %d points; with multiNode the maximum is %d", space.Len(), sharding.MaxMultiNodePoints)
 		return 0
 	}
-	if err := tpe.CheckJob(spec, space.Len()); err != nil {
+	if err := sampler.CheckJob(spec, space.Len()); err != nil {
 		r.errorf(root.get("sweep").get("sampler"), "sweep.sampler", "", "%v", err)
 		return 0
 	}

@@ -2,6 +2,6 @@
 
 //test:norace
 
-package tpe
+package sampler
 
 import _ "github.com/volley-batch/volley/internal/testing/envtest"

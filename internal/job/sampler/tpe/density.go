@@ -18,17 +18,17 @@ const (
 	narrowest = 0.01
 )
 
-// density is a mixture over the cube: one component around each trial, and a uniform one.
-type density struct {
+// Density is a mixture over the cube: one component around each trial, and a uniform one.
+type Density struct {
 	// components has a kernel for each parameter.
 	components [][]kernel
 	weights    []float64
 	total      float64 // of weights
 }
 
-// newDensity estimates where some trials lie, which are in the order of their drawing.
-func newDensity(trials [][]sharding.Interval, categorical []bool) density {
-	var d density
+// NewDensity estimates where some trials lie, which are in the order of their drawing.
+func NewDensity(trials [][]sharding.Interval, categorical []bool) Density {
+	var d Density
 	for t := range len(trials) + 1 {
 		weight := min(1, float64(t+1)/float64(max(1, len(trials)-recentTrials)))
 		d.components, d.weights, d.total = append(d.components, make([]kernel, len(categorical))), append(d.weights, weight), d.total+weight
@@ -56,8 +56,8 @@ func newDensity(trials [][]sharding.Interval, categorical []bool) density {
 	return d
 }
 
-// drawPosition returns a random position in the cube.
-func (d density) drawPosition(random *rand.Rand) []float64 {
+// DrawPosition returns a random position in the cube.
+func (d Density) DrawPosition(random *rand.Rand) []float64 {
 	c := 0
 	for left := random.Float64() * d.total; c < len(d.weights)-1 && left >= d.weights[c]; c++ {
 		left -= d.weights[c]
@@ -69,8 +69,8 @@ func (d density) drawPosition(random *rand.Rand) []float64 {
 	return position
 }
 
-// logAt is the logarithm of the density at a point, over the parameters that the point has.
-func (d density) logAt(point []sharding.Interval) float64 {
+// LogAt is the logarithm of the density at a point, over the parameters that the point has.
+func (d Density) LogAt(point []sharding.Interval) float64 {
 	logs := make([]float64, len(d.components))
 	for c, kernels := range d.components {
 		for p, at := range point {
