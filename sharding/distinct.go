@@ -34,7 +34,7 @@ func Distinct(sw *volleyv1.Sweep, s *Space) (rows *volleyv1.Table, all bool) {
 	}
 	sw = proto.CloneOf(sw)
 	sw.StartupPoints = 0
-	if sw.Sampler == volleyv1.Sampler_SAMPLER_TPE {
+	if IsAdaptiveSampler(sw.Sampler) {
 		sw.Sampler = volleyv1.Sampler_SAMPLER_RANDOM
 	}
 	grid := proto.CloneOf(sw)

@@ -80,7 +80,7 @@ func TestPointsGolden(t *testing.T) {
 				t.Fatal(err)
 			}
 			if p.String() != tt.want[k] {
-				t.Errorf("%s point %d is %s, want %s", samplerName(tt.sampler), i, p, tt.want[k])
+				t.Errorf("%s point %d is %s, want %s", SamplerName(tt.sampler), i, p, tt.want[k])
 			}
 		}
 	}

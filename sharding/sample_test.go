@@ -325,7 +325,7 @@ func TestSampledExtension(t *testing.T) {
 	t.Parallel()
 	for _, sampler := range []volleyv1.Sampler{randomSampler, sobolSampler} {
 		for _, exclude := range []string{"", `a > 0.6 or n in [1, 2] and c == "x"`} {
-			t.Run(fmt.Sprintf("%s exclude=%q", samplerName(sampler), exclude), func(t *testing.T) {
+			t.Run(fmt.Sprintf("%s exclude=%q", SamplerName(sampler), exclude), func(t *testing.T) {
 				t.Parallel()
 				params := []*volleyv1.Param{floats("a", 0, 1, 0), when(ints("n", 0, 9, 1), "a < 0.5"), choices("c", "x", "y"), repeats("r", 2)}
 				short := allPoints(t, mustSpace(t, excluding(drawn(sampler, 100, params...), exclude)))

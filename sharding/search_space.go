@@ -18,22 +18,27 @@ const MaxAdaptivePoints = 10_000
 
 // IsAdaptive reports whether a job is a sweep whose points are drawn while it runs.
 func IsAdaptive(spec *volleyv1.JobSpec) bool {
-	return spec.GetSpace().GetSweep().GetSampler() == volleyv1.Sampler_SAMPLER_TPE
+	return IsAdaptiveSampler(spec.GetSpace().GetSweep().GetSampler())
+}
+
+// IsAdaptiveSampler reports whether a sampler draws each point from the results so far.
+func IsAdaptiveSampler(s volleyv1.Sampler) bool {
+	return s == volleyv1.Sampler_SAMPLER_TPE || s == volleyv1.Sampler_SAMPLER_GP
 }
 
 // checkAdaptive refuses an adaptive sweep that is too large, or whose number of tasks would depend on what is drawn.
 func checkAdaptive(s *Space) error {
-	if s.sampler != volleyv1.Sampler_SAMPLER_TPE {
+	if !IsAdaptiveSampler(s.sampler) {
 		return nil
 	}
 	if s.size > MaxAdaptivePoints {
-		return errAt("sweep.points", utoa(s.draws), "the sweep has %d tasks; with tpe the maximum is %d", s.size, MaxAdaptivePoints)
+		return errAt("sweep.points", utoa(s.draws), "the sweep has %d tasks; with %s the maximum is %d", s.size, SamplerName(s.sampler), MaxAdaptivePoints)
 	}
 	conditions := slices.Concat(s.whens, s.excludes)
 	for p := range s.axes {
 		readsParam := func(e *expression) bool { return e != nil && slices.Contains(e.vars, p) }
 		if s.axes[p].shape == shapeRepeat && (s.whens[p] != nil || slices.ContainsFunc(conditions, readsParam)) {
-			return errAt("sweep.params."+s.names.written(p), "", "with tpe, a repeat can be in no `when` or `exclude`, and can have none")
+			return errAt("sweep.params."+s.names.written(p), "", "with %s, a repeat can be in no `when` or `exclude`, and can have none", SamplerName(s.sampler))
 		}
 	}
 	return nil
@@ -56,6 +61,30 @@ func (s SearchSpace) Categorical() []bool {
 		list[p] = s.axes[p].shape == shapeList && !s.axes[p].log
 	}
 	return list
+}
+
+// Levels returns the Interval of each value of parameter p, ascending; nil: it is a range with more than so many.
+func (s SearchSpace) Levels(p, most int) (levels []Interval) {
+	a := &s.axes[p]
+	if a.shape == shapeList {
+		for i := range a.values {
+			if at := locateChoice(a, i); at.Low < at.High {
+				levels = append(levels, at)
+			}
+		}
+		return levels
+	}
+	if isContinuous(a) && a.min < a.max {
+		return nil
+	}
+	for next := 0.0; next < 1; next = levels[len(levels)-1].High {
+		if len(levels) == most {
+			return nil
+		}
+		at, _ := locateValue(a, a.draw(uint64(next*(1<<53))<<11))
+		levels = append(levels, at)
+	}
+	return levels
 }
 
 // PointAt returns the point at a position in the cube; false: it is excluded.
@@ -162,6 +191,19 @@ func (s SearchSpace) Locate(point Point) (sides []Interval, ok bool) {
 	return sides, ok
 }
 
+func isContinuous(a *axis) bool { return a.shape == shapeFloat && a.n == 0 && a.multiple == 0 }
+
+// locateChoice returns where value i of a list lies.
+func locateChoice(a *axis, i int) Interval {
+	switch {
+	case a.weightSums == nil:
+		return Interval{float64(i) / float64(a.n), float64(i+1) / float64(a.n)}
+	case i == 0:
+		return Interval{0, a.weightSums[0]}
+	}
+	return Interval{a.weightSums[i-1], a.weightSums[i]}
+}
+
 // locateValue inverts axis.draw.
 func locateValue(a *axis, v Value) (_ Interval, found bool) {
 	if a.shape == shapeList {
@@ -169,12 +211,8 @@ func locateValue(a *axis, v Value) (_ Interval, found bool) {
 		case i < 0 && a.log: // its numbers ascend
 		case i < 0:
 			return Interval{}, false
-		case a.weightSums == nil:
-			return Interval{float64(i) / float64(a.n), float64(i+1) / float64(a.n)}, true
-		case i == 0:
-			return Interval{0, a.weightSums[0]}, true
 		default:
-			return Interval{a.weightSums[i-1], a.weightSums[i]}, true
+			return locateChoice(a, i), true
 		}
 	}
 	if !v.isNumber() {
@@ -194,9 +232,8 @@ func locateValue(a *axis, v Value) (_ Interval, found bool) {
 		return float64(low) / (1 << 53)
 	}
 	at := Interval{firstAt(0), firstAt(1)}
-	isContinuous := a.shape == shapeFloat && a.n == 0 && a.multiple == 0
 	isInRange := a.min <= v.Float() && v.Float() <= a.max
-	found = at.Low < at.High || (isContinuous && isInRange)
+	found = at.Low < at.High || (isContinuous(a) && isInRange)
 	at.High = max(at.High, math.SmallestNonzeroFloat64) // the zero Interval is that of an absent value
 	return at, found
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // Space is a parameter space; immutable, safe for concurrent use. The order
-// of its points is described with the package. With SAMPLER_TPE they are random
+// of its points is described with the package. With an adaptive sampler they are random
 // examples, for checks: the tasks get those of a SearchSpace.
 type Space struct {
 	sampler     volleyv1.Sampler

@@ -35,7 +35,7 @@ func BenchmarkAt(b *testing.B) {
 	for _, sampler := range []volleyv1.Sampler{gridSampler, zipSampler, randomSampler, sobolSampler, lhsSampler} {
 		for _, params := range []int{3, 12} {
 			for _, exclude := range []string{"", "p1 == 8 and p2 > 3"} {
-				b.Run(fmt.Sprintf("sampler=%s/params=%d/exclude=%t", samplerName(sampler), params, exclude != ""), func(b *testing.B) {
+				b.Run(fmt.Sprintf("sampler=%s/params=%d/exclude=%t", SamplerName(sampler), params, exclude != ""), func(b *testing.B) {
 					s := mustSpace(b, excluding(benchSweep(sampler, params), exclude))
 					var p Point
 					var i uint64

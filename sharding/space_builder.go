@@ -27,7 +27,8 @@ type spaceBuilder struct {
 }
 
 func isSampled(s volleyv1.Sampler) bool {
-	return s == volleyv1.Sampler_SAMPLER_RANDOM || s == volleyv1.Sampler_SAMPLER_SOBOL || s == volleyv1.Sampler_SAMPLER_LHS || s == volleyv1.Sampler_SAMPLER_TPE
+	isBlind := s == volleyv1.Sampler_SAMPLER_RANDOM || s == volleyv1.Sampler_SAMPLER_SOBOL || s == volleyv1.Sampler_SAMPLER_LHS
+	return isBlind || IsAdaptiveSampler(s)
 }
 
 func isTable(s volleyv1.Sampler) bool {
@@ -86,10 +87,10 @@ func newSpace(sw *volleyv1.Sweep, budget int) (*Space, error) {
 }
 
 func checkSampler(sw *volleyv1.Sweep) error {
-	name := samplerName(sw.GetSampler())
+	name := SamplerName(sw.GetSampler())
 	switch s := sw.GetSampler(); {
 	case name == "":
-		return errAt("sweep.sampler", s.String(), "unknown sampler; use grid, zip, random, sobol, lhs, tpe, list or file")
+		return errAt("sweep.sampler", s.String(), "unknown sampler; use grid, zip, random, sobol, lhs, gp, tpe, list or file")
 	case isSampled(s) && sw.GetPoints() == 0:
 		return errAt("sweep.points", "", "%s needs points: how many to draw, at least 1", name)
 	case !isSampled(s) && sw.GetPoints() != 0:
@@ -102,8 +103,8 @@ func checkSampler(sw *volleyv1.Sweep) error {
 		return errAt("sweep.params", "", "there are no parameters; for plain indexes use array")
 	case len(sw.GetParams()) > 0 && len(sw.GetParams())+len(sw.GetTable().GetColumns()) > MaxParams:
 		return errAt("sweep.params", "", "%d parameters; at most %d", len(sw.GetParams())+len(sw.GetTable().GetColumns()), MaxParams)
-	case (s == volleyv1.Sampler_SAMPLER_TPE) != (sw.GetStartupPoints() > 0):
-		return errAt("sweep.startupPoints", utoa(sw.GetStartupPoints()), "tpe needs at least 1, and other samplers take none")
+	case IsAdaptiveSampler(s) != (sw.GetStartupPoints() > 0):
+		return errAt("sweep.startupPoints", utoa(sw.GetStartupPoints()), "gp and tpe need at least 1, and other samplers take none")
 	case s != volleyv1.Sampler_SAMPLER_RANDOM && sw.GetPoints() > MaxSequence:
 		return errAt("sweep.points", utoa(sw.GetPoints()), "%s has at most 2^53 points", name)
 	case sw.GetPoints() > MaxPoints:
@@ -112,9 +113,9 @@ func checkSampler(sw *volleyv1.Sweep) error {
 	return nil
 }
 
-// samplerName returns the sampler's name in the job file, or "" if it is
+// SamplerName returns the sampler's name in the job file, or "" if it is
 // unknown.
-func samplerName(s volleyv1.Sampler) string {
+func SamplerName(s volleyv1.Sampler) string {
 	if _, ok := volleyv1.Sampler_name[int32(s)]; !ok || s == volleyv1.Sampler_SAMPLER_UNSPECIFIED {
 		return ""
 	}
@@ -503,7 +504,7 @@ func (b *spaceBuilder) buildRows(s *Space) error {
 	return nil
 }
 
-// buildSample prepares RANDOM, SOBOL, LHS and TPE. Candidate c is repetition
+// buildSample prepares RANDOM, SOBOL, LHS, GP and TPE. Candidate c is repetition
 // c % reps of draw c / reps.
 func (b *spaceBuilder) buildSample(s *Space, sw *volleyv1.Sweep, given [][]Value) error {
 	s.draws, s.reps = sw.GetPoints(), 1

@@ -13,6 +13,7 @@ import (
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // Explain says why a job, or one task of it, is in its state: one reason, with numbers, and what
@@ -95,7 +96,8 @@ func explainState(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1
 		undrawn := state.TasksWithoutPoint(j)
 		if undrawn.Count > 0 && j.UnsatisfiedDependencies() == 0 && !j.IsDeferred() && (task == nil || *task >= undrawn.First) {
 			r.Tier = volleyv1.WaitTier_WAIT_TIER_DEPENDENCY
-			r.Reason = fmt.Sprintf("%s waits for a point, which tpe draws from the results so far; %d of %d tasks have theirs", what, undrawn.First, j.Size)
+			r.Reason = fmt.Sprintf("%s waits for a point, which %s draws from the results so far; %d of %d tasks have theirs",
+				what, sharding.SamplerName(j.Spec.GetSpace().GetSweep().GetSampler()), undrawn.First, j.Size)
 			break
 		}
 		explainDependencies(s, j, task, what, r)

@@ -27,6 +27,9 @@ func TasksWithoutPoint(j *Job) sharding.Run {
 	return sharding.Run{First: drawn, Count: j.Size - drawn}
 }
 
+// EndedTasks returns those that have succeeded or failed. It reads the record of every task that has one.
+func EndedTasks(j *Job) *sharding.Set { return j.endedTasks() }
+
 // PointsWanted is how many tasks should get their points now. The later a point is drawn, the more results it can use.
 // So without a concurrency only one task waits for room, once the random ones have started.
 func PointsWanted(j *Job) uint64 {

@@ -2,10 +2,7 @@
 
 package executor
 
-import (
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/sharding"
-)
+import "github.com/volley-batch/volley/sharding"
 
 // decodeSweepPoint computes the point of a task, or of a rank of a point job. In an adaptive sweep it comes with the task.
 func decodeSweepPoint(space *sharding.Space, c *execution, point *sharding.Point) (err error) {
@@ -13,7 +10,7 @@ func decodeSweepPoint(space *sharding.Space, c *execution, point *sharding.Point
 	if of := c.task.Spec.GetSweepPoint(); of != nil {
 		index, drawn = of.GetIndex(), of.GetDrawnPoint()
 	}
-	if sharding.SweepOf(c.task.Spec).GetSampler() != volleyv1.Sampler_SAMPLER_TPE {
+	if !sharding.IsAdaptiveSampler(sharding.SweepOf(c.task.Spec).GetSampler()) {
 		return space.Decode(index, point)
 	}
 	*point, err = sharding.SearchSpace{Space: space}.ParsePoint(drawn)

@@ -64,12 +64,16 @@ func (s *adaptiveSweep) drawWantedPoints(ctx context.Context) error {
 		if s.search, err = sampler.NewSearch(s.spec.GetSpace().GetSweep(), drawn); err != nil {
 			return err
 		}
+		s.search.SetPer(s.spec.GetMetric().GetPer())
 	}
 	if err := s.setValues(results, drawn); err != nil {
 		return err
 	}
 	op := &journalv1.DrawPoints{Job: s.id, First: uint64(len(drawn))}
 	for uint64(len(op.Points)) < min(wanted, pointsPerEntry) {
+		if err := ctx.Err(); err != nil { // many draws of gp take seconds
+			return err
+		}
 		op.Points = append(op.Points, s.search.DrawTrial(results)...)
 	}
 	_, err = s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_DrawPoints{DrawPoints: op}})
@@ -99,6 +103,10 @@ func (s *adaptiveSweep) setValues(results []sampler.Result, drawn []string) erro
 // resultsOfTasks returns one for each task that has a point.
 func resultsOfTasks(j *state.Job) []sampler.Result {
 	results := make([]sampler.Result, len(j.AddedRecords()))
+	ended := state.EndedTasks(j)
+	for i := range results {
+		results[i].HasFailed = ended.Contains(uint64(i)) // unless it has a number
+	}
 	for _, block := range j.Blocks() {
 		for _, task := range j.AppendRanked(nil, block) {
 			if j.Spec.GetMetric().GetGoal() == volleyv1.Goal_GOAL_MAX {

@@ -18,7 +18,7 @@ func checkArrayIndexes(spec *volleyv1.JobSpec, size uint64) error {
 		return request.Invalid("array_indexes is for arrays, and for sweeps with multi_node")
 	}
 	if sharding.IsAdaptive(spec) || len(spec.GetMetric().GetOver()) > 0 {
-		return request.Invalid("array_indexes goes neither with the sampler tpe nor with metric.over")
+		return request.Invalid("array_indexes goes neither with the samplers gp and tpe nor with metric.over")
 	}
 	if err := sharding.CheckIndexes(ranges); err != nil {
 		return request.Invalid("array_indexes: %v", err)

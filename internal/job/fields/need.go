@@ -64,6 +64,9 @@ func NeedOfWorker(spec *volleyv1.JobSpec) Need {
 
 // sharedUsages are needed by coordinators and workers.
 var sharedUsages = []Usage{
+	{11, "`sampler: gp`", func(s *volleyv1.JobSpec) bool {
+		return cmp.Or(s.GetSweepPoint().GetSweep(), s.GetSpace().GetSweep()).GetSampler() == volleyv1.Sampler_SAMPLER_GP
+	}},
 	{10, "given points with `sweep.params`", func(s *volleyv1.JobSpec) bool {
 		sweep := cmp.Or(s.GetSweepPoint().GetSweep(), s.GetSpace().GetSweep())
 		return sweep.GetTable() != nil && len(sweep.GetParams()) > 0

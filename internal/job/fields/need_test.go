@@ -77,6 +77,7 @@ func TestUsagesNeedCoordinator(t *testing.T) {
 		`run: "echo {args!:explicit}"`:                                    {Format: 6},
 		`command: "{args!:negatable}" has_formats: true`:                  {9, "{args:negatable} and {args:explicit}"},
 		`space: {sweep: {}} multi_node: {}`:                               {8, "a sweep of multi-node jobs"},
+		`space: {sweep: {sampler: SAMPLER_GP}}`:                           {11, "`sampler: gp`"},
 		`flow: {steps: {spec: {space: {sweep: {sampler: SAMPLER_TPE}}}}}`: {9, "`sampler: tpe`"},
 	} {
 		if got := NeedOfCoordinator(parseSpec(t, text)); got != want {

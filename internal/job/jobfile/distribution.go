@@ -112,7 +112,7 @@ func refuseDistributions(d *decoder, params *node, path string) {
 		for _, key := range param.val.keys() {
 			if slices.Contains([]string{"normal", "logNormal", "beta", "multipleOf", "weights"}, key.text) {
 				at := keyPath(keyPath(path, param.key.text), key.text)
-				d.errorf(key, at, "write `sampler: random`, `sobol`, `lhs` or `tpe`", "%s needs a sampler that draws its points", at)
+				d.errorf(key, at, "write `sampler: random`, `sobol`, `lhs`, `gp` or `tpe`", "%s needs a sampler that draws its points", at)
 			}
 		}
 	}

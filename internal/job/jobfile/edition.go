@@ -65,7 +65,7 @@ func runsWithoutImage(job *node) bool { return job.get("image") == nil }
 // left out, since it learns less from trials that run together.
 func canFillLimit(job *node) bool {
 	sampler := job.get("sweep").get("sampler")
-	isSearch := sampler != nil && strings.EqualFold(sampler.text, "tpe")
+	isSearch := sampler != nil && (strings.EqualFold(sampler.text, "gp") || strings.EqualFold(sampler.text, "tpe"))
 	hasManyTasks := job.firstOf("map", "array", "sweep") != nil && !isSearch
 	sharesNode := job.firstOf("multiNode", "sbatch") == nil && job.get("resources").firstOf("gpu", "exclusive") == nil
 	return hasManyTasks && sharesNode && namesLimit(job)

@@ -74,6 +74,7 @@ func TestEditionLetsJobsFillTheirLimits(t *testing.T) {
 	t.Parallel()
 	const search = "sweep: {sampler: tpe, points: 9, params: {x: {float: [0, 1]}}}\nmetric: {name: m, goal: min}\n"
 	for job, want := range map[string]bool{
+		strings.Replace(search, "tpe", "gp", 1) + "limits: [api]": false,
 		"array: 9":                                          false,
 		"limits: [api]":                                     false,
 		"array: 9\nlimits: [api]":                           true,

@@ -15,18 +15,18 @@ import (
 )
 
 var (
-	samplerWords  = []string{"grid", "zip", "random", "sobol", "lhs", "list", "file", "tpe"}
+	samplerWords  = []string{"grid", "zip", "random", "sobol", "lhs", "list", "file", "gp", "tpe"}
 	samplerValues = []volleyv1.Sampler{
 		volleyv1.Sampler_SAMPLER_GRID, volleyv1.Sampler_SAMPLER_ZIP, volleyv1.Sampler_SAMPLER_RANDOM,
 		volleyv1.Sampler_SAMPLER_SOBOL, volleyv1.Sampler_SAMPLER_LHS, volleyv1.Sampler_SAMPLER_LIST, volleyv1.Sampler_SAMPLER_FILE,
-		volleyv1.Sampler_SAMPLER_TPE,
+		volleyv1.Sampler_SAMPLER_GP, volleyv1.Sampler_SAMPLER_TPE,
 	}
 )
 
 var sweepFields = []field[*volleyv1.Sweep]{
 	{
-		key: "sampler", typ: "grid | zip | random | sobol | lhs | tpe | list | file", def: "grid",
-		doc:     "grid: every combination, the last parameter changing fastest. zip: the first values together, then the second, and so on. random, sobol, lhs (Latin hypercube): `points` samples. tpe: each of `points` is drawn from the results so far. list: the points that `points` gives; it is the default if that names a job. file: the rows of `file`.",
+		key: "sampler", typ: "grid | zip | random | sobol | lhs | gp | tpe | list | file", def: "grid",
+		doc:     "grid: every combination, the last parameter changing fastest. zip: the first values together, then the second, and so on. random, sobol, lhs (Latin hypercube): `points` samples. gp (Gaussian process), tpe (tree-structured Parzen estimator): each of `points` is drawn from the results so far. list: the points that `points` gives; it is the default if that names a job. file: the rows of `file`.",
 		example: "sampler: grid",
 		read: func(d *decoder, n *node, path string, s *volleyv1.Sweep) {
 			s.Sampler, _ = oneOf(d, n, path, false, samplerWords, samplerValues)
@@ -38,16 +38,16 @@ var sweepFields = []field[*volleyv1.Sweep]{
 	},
 	{
 		key: "points", typ: "integer, or mapping, or list of mappings", example: "points: 64",
-		doc:  "For random, sobol, lhs and tpe, the number of points. For list, the points themselves, or the best of a job: `{job: search, best: 3}`.",
+		doc:  "For random, sobol, lhs, gp and tpe, the number of points. For list, the points themselves, or the best of a job: `{job: search, best: 3}`.",
 		read: readPoints,
 	},
 	{
 		key: "startWith", typ: "path, or mapping, or list of mappings", example: "startWith: [{lr: 0.01}]",
-		doc:  "For random, sobol, lhs and tpe: points that run first, and count towards `points`. They are a list, a table as for `file`, or the best of a job: `{job: search, best: 3}`. What one lacks is drawn.",
+		doc:  "For random, sobol, lhs, gp and tpe: points that run first, and count towards `points`. They are a list, a table as for `file`, or the best of a job: `{job: search, best: 3}`. What one lacks is drawn.",
 		read: readStartWith,
 	},
 	{
-		key: "seed", typ: "integer", def: "0", doc: "Seed of random, sobol, lhs and tpe, 0 to 2^64-1.", example: "seed: 7",
+		key: "seed", typ: "integer", def: "0", doc: "Seed of random, sobol, lhs, gp and tpe, 0 to 2^64-1.", example: "seed: 7",
 		read: func(d *decoder, n *node, path string, s *volleyv1.Sweep) {
 			v, ok := n.uint64()
 			if !ok {
@@ -57,7 +57,7 @@ var sweepFields = []field[*volleyv1.Sweep]{
 		},
 	},
 	{
-		key: "startupPoints", typ: "integer", def: "10", doc: "For tpe: how many points are drawn at random first.", example: "startupPoints: 20",
+		key: "startupPoints", typ: "integer", def: "10", doc: "For gp and tpe: how many points are drawn first, without regard to results.", example: "startupPoints: 20",
 		read: func(d *decoder, n *node, path string, s *volleyv1.Sweep) {
 			v, _ := d.integer(n, path, 1, sharding.MaxAdaptivePoints)
 			s.StartupPoints = uint64(v)
@@ -159,15 +159,15 @@ func readSweep(d *decoder, n *node, path string, s jobSpec) {
 			refuse(key, "it describes the table of `sampler: file`; a parameter belongs under `params`")
 		}
 	}
-	if sw.Sampler == volleyv1.Sampler_SAMPLER_TPE {
+	if sharding.IsAdaptiveSampler(sw.Sampler) {
 		sw.StartupPoints = cmp.Or(sw.StartupPoints, sampler.DefaultStartupPoints)
 	} else {
-		refuse("startupPoints", "remove it, or write `sampler: tpe`")
+		refuse("startupPoints", "remove it, or write `sampler: gp` or `tpe`")
 	}
 	points := n.get("points")
 	givesPoints := points != nil && (points.kind == kindList || isBestOfJob(points))
-	if !slices.Contains([]string{"random", "sobol", "lhs", "tpe"}, word) {
-		refuse("startWith", "remove it, or choose a sampler that draws points: random, sobol, lhs or tpe")
+	if !slices.Contains([]string{"random", "sobol", "lhs", "gp", "tpe"}, word) {
+		refuse("startWith", "remove it, or choose a sampler that draws points: random, sobol, lhs, gp or tpe")
 		refuseDistributions(d, n.get("params"), keyPath(path, "params"))
 	}
 	switch sw.Sampler {
@@ -180,7 +180,7 @@ func readSweep(d *decoder, n *node, path string, s jobSpec) {
 		}
 		refuse("seed", "remove it")
 		refuse("file", "write `sampler: file`")
-	case volleyv1.Sampler_SAMPLER_RANDOM, volleyv1.Sampler_SAMPLER_SOBOL, volleyv1.Sampler_SAMPLER_LHS, volleyv1.Sampler_SAMPLER_TPE:
+	case volleyv1.Sampler_SAMPLER_RANDOM, volleyv1.Sampler_SAMPLER_SOBOL, volleyv1.Sampler_SAMPLER_LHS, volleyv1.Sampler_SAMPLER_GP, volleyv1.Sampler_SAMPLER_TPE:
 		need("params", "add `params: {lr: {log: [1e-4, 1e-1]}}`")
 		need("points", "add `points: 64`")
 		refuse("file", "write `sampler: file`")

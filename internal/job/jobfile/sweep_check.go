@@ -58,7 +58,7 @@ func checkSweep(r *report, spec *volleyv1.JobSpec, root *node, sw *volleyv1.Swee
 		warnOfIdleCondition(r, root, w)
 	}
 	rows, all := sharding.Distinct(sw, space)
-	if rows == nil || sharding.IsAdaptive(spec) && !all { // tpe avoids repetitions itself, while there are other points
+	if rows == nil || sharding.IsAdaptive(spec) && !all { // a search avoids repetitions itself, while there are other points
 		return space.Len()
 	}
 	size := uint64(len(rows.GetCells()) / len(rows.GetColumns()))

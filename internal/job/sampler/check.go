@@ -3,7 +3,6 @@
 package sampler
 
 import (
-	"errors"
 	"fmt"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -15,13 +14,14 @@ const maxPointBytes = 16 << 20
 
 // CheckJob says why a job with so many tasks cannot be an adaptive sweep, if it is one.
 func CheckJob(spec *volleyv1.JobSpec, tasks uint64) error {
+	name := sharding.SamplerName(spec.GetSpace().GetSweep().GetSampler())
 	switch {
 	case !sharding.IsAdaptive(spec):
 		return nil
 	case spec.GetMetric().GetName() == "":
-		return errors.New("tpe needs a metric to learn from, such as `metric: {name: loss, goal: min}`")
+		return fmt.Errorf("%s needs a metric to learn from, such as `metric: {name: loss, goal: min}`", name)
 	case spec.GetCheckpoint().GetFrom() != "":
-		return errors.New("tpe draws new points, for which checkpoint.from has no checkpoints: take the weights through `inputs`")
+		return fmt.Errorf("%s draws new points, for which checkpoint.from has no checkpoints: take the weights through `inputs`", name)
 	}
 	const numberBytes, syntaxBytes = 24, 4
 	size := 0
@@ -34,7 +34,7 @@ func CheckJob(spec *volleyv1.JobSpec, tasks uint64) error {
 		size += len(sharding.WrittenName(p)) + longest + syntaxBytes
 	}
 	if uint64(size)*tasks > maxPointBytes {
-		return fmt.Errorf("tpe stores its points, and %d of up to %d bytes are more than %d MiB: put long values into files", tasks, size, maxPointBytes>>20)
+		return fmt.Errorf("%s stores its points, and %d of up to %d bytes are more than %d MiB: put long values into files", name, tasks, size, maxPointBytes>>20)
 	}
 	return nil
 }

@@ -10,6 +10,13 @@
 // while others are left. The coordinator draws, so a search goes on without its client and after a restart. Until then a
 // task is PENDING and has no parameters.
 //
+// # gp
+//
+// The startup points are a Latin hypercube that fills the gaps between given and adopted trials. It goes on while no two
+// results differ. Then package gp suggests each point. A list of numbers that ascend or descend has an order, unlike other
+// lists. If a trial was stopped early, or with metric.per, the model learns ranks in place of losses. The values of
+// metric.per take turns, and each has its own best to beat. A loss that is not finite counts as a failure.
+//
 // # tpe
 //
 // The startup points are random. Then it divides the trials into the best tenth and the rest, and estimates the density

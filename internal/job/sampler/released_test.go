@@ -29,7 +29,7 @@ func TestTPEDrawsWhatItWasReleasedWith(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			texts, _, _ := runTrials(t, newTestSearch(t, tt.params, 7, nil), 60, tt.train)
+			texts, _, _ := runTrials(t, newTestSearch(t, withTPE+tt.params, 7, nil), 60, tt.train)
 			if got := fmt.Sprintf("%.8x", sha256.Sum256([]byte(strings.Join(texts, "\n")))); got != tt.want {
 				t.Errorf("the digest is %s, want %s", got, tt.want)
 			}

@@ -28,6 +28,8 @@ type Search struct {
 	sweep    *volleyv1.Sweep
 	space    sharding.SearchSpace
 	strategy strategy
+	// per is metric.per.
+	per []string
 	// starts are the points of the first trials.
 	starts []sharding.Point
 	trials [][]sharding.Interval
@@ -41,6 +43,9 @@ func NewSearch(sweep *volleyv1.Sweep, points []string) (*Search, error) {
 		return nil, err
 	}
 	s := &Search{sweep: sweep, space: sharding.SearchSpace{Space: space}, strategy: tpeStrategy{}, drawn: map[sharding.ID]bool{}}
+	if sweep.GetSampler() == volleyv1.Sampler_SAMPLER_GP {
+		s.strategy = &gpStrategy{cube: newCube(sweep, s.space)}
+	}
 	s.starts = s.space.StartPoints()
 	for repeats := range slices.Chunk(points, int(s.space.Repeats())) {
 		point, err := s.space.ParsePoint(repeats[0])
@@ -51,6 +56,9 @@ func NewSearch(sweep *volleyv1.Sweep, points []string) (*Search, error) {
 	}
 	return s, nil
 }
+
+// SetPer names the parameters of metric.per, each of whose values is to get its own best point.
+func (s *Search) SetPer(names []string) { s.per = names }
 
 // Tasks is the number of tasks that have a point.
 func (s *Search) Tasks() int { return len(s.trials) * int(s.space.Repeats()) }

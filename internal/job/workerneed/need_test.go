@@ -56,6 +56,7 @@ func TestOf(t *testing.T) {
 		{`metric: {name: "loss"} needs_metric_files: true`, 9, "`metric`"},
 		{`has_formats: true env: {value: "{args!:negatable}"}`, 9, "negatable"},
 		{`sweep_point: {sweep: {sampler: SAMPLER_TPE}}`, 9, "`sampler: tpe`"},
+		{`sweep_point: {sweep: {sampler: SAMPLER_GP}}`, 11, "`sampler: gp`"},
 		{`sweep_point: {sweep: {params: {choices: {weights: 1}}}}`, 9, "distributions"},
 		{`space: {map: {format: MAP_FORMAT_WEBDATASET}}`, 9, "webdataset"},
 		{`space: {map: {batch: 2}}`, 9, "`map.batch`"},

@@ -1,0 +1,7 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//test:norace
+
+package gp
+
+import _ "github.com/volley-batch/volley/internal/testing/envtest"
