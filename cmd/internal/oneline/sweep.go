@@ -140,7 +140,7 @@ func addSearch(j *Job, s Sweep) {
 			goal = "max"
 		}
 		j.addSetting("--"+goal+" "+metric, "metric", fmt.Sprintf("{name: %s, goal: %s}", strconv.Quote(metric), goal))
-		sampler = "tpe"
+		sampler = "gp"
 	}
 	if s.Trials != "" {
 		j.addSetting("--trials "+s.Trials, "sweep.sampler", sampler)
