@@ -47,7 +47,9 @@ var adoptionRules = reuse.Rules[adoptionCase, adoption]{
 }
 
 func pairsTasksWithOtherJob(spec *volleyv1.JobSpec) bool {
-	pairsTasks := func(d *volleyv1.Dependency) bool { return d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N }
+	pairsTasks := func(d *volleyv1.Dependency) bool {
+		return d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N
+	}
 	return len(spec.GetJobInputs().GetTasks()) > 0 || spec.GetCheckpoint().GetFrom() != "" || slices.ContainsFunc(spec.GetDependsOn(), pairsTasks)
 }
 
