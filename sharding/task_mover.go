@@ -2,82 +2,45 @@
 
 package sharding
 
-import "slices"
-
-// TaskMover finds in another space with the same parameters the tasks that name a path, given those that name it in
-// the first. It does not know how the path is made of the parameters, and errs towards more tasks.
+// TaskMover finds the tasks of one space in another with the same parameters.
 type TaskMover struct {
-	size uint64
-	// params are sorted by their number of values, so that a parameter whose values all differ explains a set last.
-	params []movedParameter
-}
-
-// movedParameter has the tasks of one parameter's values.
-type movedParameter struct {
-	// valueOf is by task of the first space, and before and after by value.
-	valueOf       []Value
-	before, after map[Value]*Set
-	// unknown are the tasks of the second space with a value that the first lacks.
-	unknown *Set
+	// after has by task of the first space those of the second with its point.
+	after [][]uint64
+	added *Set
 }
 
 // NewTaskMover reads all points of both spaces.
 func NewTaskMover(from, to *Space) *TaskMover {
-	m := &TaskMover{size: to.Len()}
-	add := func(tasks map[Value]*Set, v Value, task uint64) {
-		if tasks[v] == nil {
-			tasks[v] = new(Set)
-		}
-		tasks[v].Add(task)
+	m := &TaskMover{added: NewSet(Run{Count: to.Len()})}
+	tasksByPoint := map[ID][]uint64{}
+	for task, point := range to.Points(0) {
+		id := ParamsIdentity(point)
+		tasksByPoint[id] = append(tasksByPoint[id], task)
 	}
-	for _, name := range from.names.list {
-		p := movedParameter{before: map[Value]*Set{}, after: map[Value]*Set{}, unknown: new(Set)}
-		for task, point := range from.Points(0) {
-			v, _ := point.Get(name)
-			p.valueOf = append(p.valueOf, v)
-			add(p.before, v, task)
+	for _, point := range from.Points(0) {
+		tasks := tasksByPoint[ParamsIdentity(point)]
+		m.after = append(m.after, tasks)
+		for _, task := range tasks {
+			m.added.Remove(task)
 		}
-		for task, point := range to.Points(0) {
-			v, _ := point.Get(name)
-			add(p.after, v, task)
-			if p.before[v] == nil {
-				p.unknown.Add(task)
-			}
-		}
-		m.params = append(m.params, p)
 	}
-	slices.SortStableFunc(m.params, func(a, b movedParameter) int { return len(a.before) - len(b.before) })
 	return m
 }
 
-// Move returns the tasks that have the values by which one parameter tells the given tasks from the others, or a value
-// that is new. Without such a parameter it returns all tasks.
-func (m *TaskMover) Move(tasks *Set) *Set {
-	for _, p := range m.params {
-		if moved, ok := p.move(tasks); ok {
-			return moved
-		}
+// Move returns the tasks of the second space that have the points of the given ones. With withAdded it includes those
+// whose points the first space lacks.
+func (m *TaskMover) Move(tasks *Set, withAdded bool) *Set {
+	moved := new(Set)
+	if withAdded {
+		moved.Union(m.added)
 	}
-	return NewSet(Run{Count: m.size})
-}
-
-func (p movedParameter) move(tasks *Set) (moved *Set, isExplained bool) {
-	moved = p.unknown.Clone()
-	withValues := uint64(0)
-	isSeen := map[Value]bool{}
 	for task := range tasks.All() {
-		if task >= uint64(len(p.valueOf)) {
-			return nil, false
+		if task >= uint64(len(m.after)) {
+			break
 		}
-		v := p.valueOf[task]
-		if isSeen[v] {
-			continue
-		}
-		isSeen[v] = true
-		withValues += p.before[v].Len()
-		if p.after[v] != nil {
-			moved.Union(p.after[v])
+		for _, after := range m.after[task] {
+			moved.Add(after)
 		}
 	}
-	return moved, withValues == tasks.Len()
+	return moved
 }

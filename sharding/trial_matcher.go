@@ -101,8 +101,16 @@ func (m *TrialMatcher) Match(earlier Point) (_ Point, ok bool) {
 		}
 	}
 	guesses := maxGuesses
-	ok = m.guess(point, unknown, nil, ran, &guesses)
-	return point, ok && m.hasSameNamedValues(earlier, point)
+	if !m.guess(point, unknown, nil, ran, &guesses) || !m.hasSameNamedValues(earlier, point) {
+		return Point{}, false
+	}
+	for p, v := range point.values {
+		_, isListed := m.valuesByText[p][v.str]
+		if v.kind == KindFloat && !isListed && strings.ContainsAny(v.str, "eE") { // a job file's 1e-4 reaches tasks as 0.0001
+			point.values[p] = FloatValue(v.Float())
+		}
+	}
+	return point, true
 }
 
 // guess sets the unknown parameters of a point so that it runs ran, if it can. Those in toRead are taken from that text.

@@ -62,7 +62,7 @@ func TestTrialMatcher(t *testing.T) {
 		"parameter becomes constant": {[]string{"t.py {lr} {m}", "lr=0.1", "m=a"}, []string{"t.py {lr} a", "lr=0.1"}, `{"lr":0.1}`},
 		"other constant":             {[]string{"t.py {lr} {m}", "lr=0.1", "m=a"}, []string{"t.py {lr} b", "lr=0.1"}, ""},
 		"renamed":                    {[]string{"t.py {lr}", "lr=0.1"}, []string{"t.py {rate}", "rate=0.1"}, `{"rate":0.1}`},
-		"no sweep before":            {[]string{"t.py --wd=1e-4 a/b.yaml"}, []string{"t.py --wd={wd} {d}/{f}.yaml", "wd=1", "d=x", "f=y"}, `{"wd":1e-4,"d":"a","f":"b"}`},
+		"no sweep before":            {[]string{"t.py --wd=1e-4 a/b.yaml"}, []string{"t.py --wd={wd} {d}/{f}.yaml", "wd=1", "d=x", "f=y"}, `{"wd":0.0001,"d":"a","f":"b"}`},
 		"used twice":                 {[]string{"t.py a out/a"}, []string{"t.py {m} out/{m}", "m=a"}, `{"m":"a"}`},
 		"two values for one":         {[]string{"t.py a out/b"}, []string{"t.py {m} out/{m}", "m=a"}, ""},
 		"variable":                   {[]string{"t.py {x} M:=a", "x=1"}, []string{"t.py {x} M:={m}", "x=1", "m=a"}, `{"x":1,"m":"a"}`},
@@ -151,19 +151,12 @@ func TestSearchBeginsWithTrials(t *testing.T) {
 func TestTaskMover(t *testing.T) {
 	t.Parallel()
 	_, from := trialJob(t, "x", "lr=1,2", "data=a,b")
-	_, to := trialJob(t, "x", "data=b,c,a", "lr=3")
+	_, to := trialJob(t, "x", "data=b,c,a", "lr=2")
 	mover := NewTaskMover(from, to)
-	for _, tt := range []struct{ tasks, want []uint64 }{
-		{[]uint64{0, 2}, []uint64{1, 2}}, // a, and the unknown c
-		{[]uint64{1, 3}, []uint64{0, 1}},
-		{[]uint64{3}, []uint64{0, 1, 2}},
-	} {
-		tasks := new(Set)
-		for _, task := range tt.tasks {
-			tasks.Add(task)
-		}
-		if got := slices.Collect(mover.Move(tasks).All()); !slices.Equal(got, tt.want) {
-			t.Errorf("%v became %v, want %v", tt.tasks, got, tt.want)
+	withA := NewSet(Run{First: 0, Count: 1}, Run{First: 2, Count: 1})
+	for withAdded, want := range map[bool][]uint64{false: {2}, true: {1, 2}} {
+		if got := slices.Collect(mover.Move(withA, withAdded).All()); !slices.Equal(got, want) {
+			t.Errorf("with the added points %v: got %v, want %v", withAdded, got, want)
 		}
 	}
 }

@@ -236,6 +236,7 @@ func New(c Config) *Server {
 	})
 	losses := &outputloss.Finder{Blobs: c.Blobs, Objects: blobs.outputs, Pools: c.PoolStores, Peers: c.PeerConns}
 	plans := planner.New(c.Engine, cache, outputs, losses.FindLost)
+	plans.Secrets = c.Secrets
 	plans.Tasks = &taskReader{engine: c.Engine, fetcher: fetcher, blobs: blobs, local: c.LocalNode}
 	renewer := credentialRenewer{engine: c.Engine, secrets: c.Secrets}
 	cache.FindRenewed = renewer.findRenewed

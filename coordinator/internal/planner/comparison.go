@@ -42,7 +42,11 @@ type comparison struct {
 	// facts are those of the new job, and earlier has the jobs that it is compared with, by id.
 	facts   *reuse.Job
 	earlier map[uint64]*earlierJob
-	outputs *outputChecker
+	// isRenamed says that only jobs of other names have run its trials, and that it goes by them.
+	isRenamed bool
+	// otherVersions are those of them with another name whose results do not count. They may have overwritten files.
+	otherVersions []*earlierJob
+	outputs       *outputChecker
 	// runs are those of its table, the newest first.
 	runs []*tableRun
 	// takesFromTable is set once they have given it a record.
@@ -91,6 +95,9 @@ func (c *comparison) runsCommandsOf(j *earlierJob) bool {
 }
 
 func (c *comparison) hasOtherName(j *earlierJob) bool { return j.Spec.GetName() != c.Spec.GetName() }
+
+// follows reports whether what differs between the jobs is an edit, which the plan names and the user may accept.
+func (c *comparison) follows(j *earlierJob) bool { return c.isRenamed || !c.hasOtherName(j) }
 
 // overwrittenReason is the reason of a plan for results whose files are gone, with their number.
 func (c *comparison) overwrittenReason() string {

@@ -33,6 +33,8 @@ type earlierWork struct {
 	size    uint64
 	// drawnPoints are those of an adaptive sweep. They hold for all its jobs, too.
 	drawnPoints []string
+	// hasOwnJob says that one of its jobs has the name of the new one.
+	hasOwnJob bool
 	// matcher is that of its jobs.
 	matcher *sharding.TrialMatcher
 	// adjusted is set if spec was modified, see withOpened and withWritten.

@@ -18,6 +18,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/cluster/secret"
 	"github.com/volley-batch/volley/internal/job/inputtree"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/stoprule"
@@ -49,6 +50,8 @@ type Planner struct {
 	MaxTaskGroups int
 	// Tasks must be set before the first plan.
 	Tasks TaskReader
+	// Secrets may be nil, and must be set before the first plan.
+	Secrets *secret.Keeper
 
 	engine   request.Engine
 	points   *points.Cache
@@ -214,6 +217,7 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 		}
 		noteOlderChanges(out.response, now, jobs)
 		noteChangedResources(out.response, p.Spec, jobs[0])
+		noteTrialsOfOtherNames(out, now)
 		noteReuseInTask(out.response, now)
 		return out, err
 	}
@@ -277,6 +281,10 @@ func (pl *Planner) planMap(ctx context.Context, out *plan, now *comparison, jobs
 
 // planPoints plans a job whose tasks are reused as a whole.
 func (pl *Planner) planPoints(ctx context.Context, out *plan, now *comparison, jobs []*earlierJob) error {
+	if len(now.otherVersions) > 0 {
+		jobs = slices.Concat(jobs, now.otherVersions)
+		slices.SortFunc(jobs, func(a, b *earlierJob) int { return cmp.Compare(b.ID, a.ID) })
+	}
 	before, err := pl.loadEarlierWork(ctx, now, jobs)
 	if err != nil {
 		return err
@@ -438,6 +446,7 @@ func (pl *Planner) loadEarlierWork(ctx context.Context, now *comparison, jobs []
 				kinds[k], list = e, append(list, e)
 			}
 			e.add(j, now.keepDone)
+			e.hasOwnJob = e.hasOwnJob || !now.hasOtherName(j)
 		}
 		if now.isWorkOf(list[0]) && list[0].done.Len() == now.Size() {
 			break // the usual case: the newest job has all results, so older ones do not matter

@@ -162,6 +162,7 @@ func judgeEarlierJobs(now *comparison, jobs []*earlierJob, out *plan) []*earlier
 			"job %d of this name is of another project, in %s", newest.ID, newest.Spec.GetSubmitDir())))
 		return nil
 	}
+	now.isRenamed = p.GetByContent() && !slices.ContainsFunc(jobs, func(j *earlierJob) bool { return !now.hasOtherName(j) })
 	facts := make([]*reuse.Job, len(jobs))
 	now.earlier = make(map[uint64]*earlierJob, len(jobs))
 	for i, j := range jobs {
@@ -186,7 +187,13 @@ func judgeEarlierJobs(now *comparison, jobs []*earlierJob, out *plan) []*earlier
 		j.takeVerdict(now, verdicts[i])
 	}
 	// What differs in a job of another name was no edit of this one.
-	jobs = slices.DeleteFunc(jobs, func(j *earlierJob) bool { return now.hasOtherName(j) && !j.verdict.Same })
+	isOtherVersion := func(j *earlierJob) bool { return !now.follows(j) && !j.verdict.Same }
+	for _, j := range jobs {
+		if isOtherVersion(j) {
+			now.otherVersions = append(now.otherVersions, j)
+		}
+	}
+	jobs = slices.DeleteFunc(jobs, isOtherVersion)
 	if len(jobs) == 0 {
 		return nil
 	}
@@ -224,7 +231,7 @@ func judgeAll(now *comparison, jobs []*earlierJob, facts []*reuse.Job, out *plan
 	var ownFacts []*reuse.Job // two jobs with one command may be meant to differ in their files
 	var ownVerdicts []reuse.Verdict
 	for i, j := range jobs {
-		if !now.hasOtherName(j) {
+		if now.follows(j) {
 			ownFacts = append(ownFacts, facts[i])
 			ownVerdicts = append(ownVerdicts, verdicts[i])
 		}

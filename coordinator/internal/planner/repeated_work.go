@@ -70,7 +70,7 @@ func mayGainTrials(ctx context.Context, pl *Planner, spec *volleyv1.JobSpec, out
 	if len(out.earlier) > 0 && sharding.IsSearch(spec.GetSpace().GetSweep()) {
 		return true
 	}
-	sources, _ := listTrialSources(ctx, pl.engine, spec) // the plan meets the same error
+	sources, _ := listTrialSources(ctx, pl, spec) // the plan meets the same error
 	return len(sources) > 0
 }
 

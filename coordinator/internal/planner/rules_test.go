@@ -75,6 +75,9 @@ func TestRules(t *testing.T) {
 		return &volleyv1.JobSpec{SubmitDir: dir, Run: run, Provenance: &volleyv1.Provenance{Project: marks}}
 	}
 	aLine := &volleyv1.JobSpec{Run: "a", Provenance: &volleyv1.Provenance{NamedAfterScript: true}}
+	withSecret := func(name, value string) *volleyv1.JobSpec {
+		return &volleyv1.JobSpec{Provenance: &volleyv1.Provenance{}, Secrets: []*volleyv1.Secret{{Name: name, Value: value}}}
+	}
 	unchanged := func(*earlierJob) {}
 	aMap, twin := newTwins(t, unchanged)
 	aMap.Spec.Space = ofMap(daily, "").GetSpace()
@@ -93,11 +96,14 @@ func TestRules(t *testing.T) {
 
 		{decision{"comparable-job", true}, decide(sourceRules, sourceCase{now: aLine, earlier: &volleyv1.JobSpec{Run: "b"}, sharesTrials: true})},
 
-		{decision{"job-without-trials", false}, decide(otherNameRules, otherNameCase{aLine, ofMap(daily, "")})},
-		{decision{"step-or-scheduled-run", false}, decide(otherNameRules, otherNameCase{inSeries(1), aLine})},
-		{decision{"other-function-or-version", false}, decide(otherNameRules, otherNameCase{&volleyv1.JobSpec{Provenance: &volleyv1.Provenance{Version: "2"}}, aLine})},
-		{decision{"program-reads-job-name", false}, decide(otherNameRules, otherNameCase{in("/a", "echo $VOLLEY_JOB_NAME"), aLine})},
-		{decision{"may-have-trials", true}, decide(otherNameRules, otherNameCase{in("/a", "echo $VOLLEY_JOB_ID"), aLine})},
+		{decision{"job-without-trials", false}, decide(otherNameRules, otherNameCase{aLine, ofMap(daily, ""), nil})},
+		{decision{"step-or-scheduled-run", false}, decide(otherNameRules, otherNameCase{inSeries(1), aLine, nil})},
+		{decision{"other-function-or-version", false}, decide(otherNameRules, otherNameCase{&volleyv1.JobSpec{Provenance: &volleyv1.Provenance{Version: "2"}}, aLine, nil})},
+		{decision{"program-reads-job-name", false}, decide(otherNameRules, otherNameCase{in("/a", "echo $VOLLEY_JOB_NAME"), aLine, nil})},
+		{decision{"job-that-runs-each-time", false}, decide(otherNameRules, otherNameCase{aLine, &volleyv1.JobSpec{WantsNewLook: true, Provenance: aLine.GetProvenance()}, nil})},
+		{decision{"other-secrets", false}, decide(otherNameRules, otherNameCase{withSecret("DB", "real"), withSecret("DB", "test"), nil})},
+		{decision{"may-have-trials", true}, decide(otherNameRules, otherNameCase{withSecret("DB", "real"), withSecret("DB", "real"), nil})},
+		{decision{"may-have-trials", true}, decide(otherNameRules, otherNameCase{in("/a", "echo $VOLLEY_JOB_ID"), aLine, nil})},
 
 		{decision{"new-job-without-project", true}, decideProject(in("/a", "x"), in("/b", "y", "b"))},
 		{decision{"same-project", true}, decideProject(in("/a", "x", "a", "git"), in("/b", "y", "b", "git"))},

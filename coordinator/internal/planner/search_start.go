@@ -69,14 +69,18 @@ func (c adoptionCase) isEditOfSearch() bool {
 	return !sharding.IsSearch(writtenSweepOf(c.earlier)) || c.hasSameSeed()
 }
 
-// beginSearch begins a search with the trials of earlier jobs that lie in its space, those of the newest job first. They
-// count towards its points, and are then compared like the points of any sweep.
+// beginSearch begins a search with the trials of earlier jobs that lie in its space. They count towards its points, and are
+// then compared like the points of any sweep.
 func beginSearch(ctx context.Context, pl *Planner, out *plan, now *comparison, before []*earlierWork) error {
 	sweep := now.Spec.GetSpace().GetSweep()
 	if !sharding.IsSearch(sweep) || now.Size() > sharding.MaxDistinct {
 		return nil
 	}
-	trials, err := listEarlierTrials(ctx, pl, now, before)
+	before = ownSearchFirst(now, before)
+	if len(before) == 0 {
+		return nil
+	}
+	trials, err := chooseEarlierTrials(ctx, pl, now, before)
 	if err != nil {
 		return err
 	}
@@ -86,84 +90,19 @@ func beginSearch(ctx context.Context, pl *Planner, out *plan, now *comparison, b
 	} else {
 		isFull, err = beginSampledSearch(out, now, trials)
 	}
-	last := before[0].spec
-	isOtherSearch := !proto.Equal(writtenSweepOf(last), sharding.SweepAsWritten(sweep)) || !proto.Equal(last.GetMetric(), now.Spec.GetMetric())
-	if isFull && isOtherSearch {
+	isSameSearch := func(last *volleyv1.JobSpec) bool {
+		return proto.Equal(writtenSweepOf(last), sharding.SweepAsWritten(sweep)) && proto.Equal(last.GetMetric(), now.Spec.GetMetric())
+	}
+	if isFull && !trials.hasGaps && !isSameSearch(before[0].spec) {
 		written := sharding.SweepAsWritten(sweep)
 		name := strings.ToLower(strings.TrimPrefix(written.GetSampler().String(), "SAMPLER_"))
 		text := fmt.Sprintf("earlier jobs have drawn all %d points, so %s draws none for the changed sweep", written.GetPoints(), name)
-		if uint64(len(trials.points)) > written.GetPoints() {
-			text += fmt.Sprintf(" (they have %d in its ranges)", len(trials.points))
+		if trials.found > len(trials.points) {
+			text += fmt.Sprintf(" (they have %d in its ranges)", trials.found)
 		}
 		out.response.Warnings = append(out.response.Warnings, finding.NoPointsLeft.New("", text))
 	}
 	return err
-}
-
-// earlierTrials are those in the space of a search.
-type earlierTrials struct {
-	space sharding.SearchSpace
-	// points has the first repetition of each, once. has is their set, with the start points of the search.
-	points []sharding.Point
-	has    map[sharding.ID]bool
-	// starts is the number of those start points.
-	starts int
-}
-
-func listEarlierTrials(ctx context.Context, pl *Planner, now *comparison, before []*earlierWork) (*earlierTrials, error) {
-	space, err := sharding.NewSpace(writtenSweepOf(now.Spec))
-	if err != nil {
-		return nil, err
-	}
-	t := &earlierTrials{space: sharding.SearchSpace{Space: space}, has: map[sharding.ID]bool{}}
-	for _, start := range t.space.StartPoints() {
-		t.has[sharding.ParamsIdentity(start)] = true
-		t.starts++
-	}
-	left := uint64(maxReuse)
-	for _, e := range before {
-		adopts := adoptionRules.Decide(adoptionCase{now.Spec, e.spec}).Then
-		isUsable := e.program == now.program && e.size <= left && e.spec.GetSpace().GetMap() == nil
-		if adopts == adoptsNothing || !isUsable {
-			continue
-		}
-		left -= e.size
-		theirs, err := pl.pointsOf(ctx, now, e)
-		if err != nil {
-			continue // written by another version; cannot be compared
-		}
-		theirs.Close()
-		for i, point := range trialsAsPoints(ctx, theirs, e.matcher) {
-			if adopts == adoptsAll || t.isWorthAPlace(now, e, i) {
-				t.add(point, adopts == adoptsAll)
-			}
-		}
-	}
-	return t, ctx.Err()
-}
-
-// isWorthAPlace reports whether a task of earlier work would be reused as the next trial. Where tasks read their index,
-// that holds only at its old place, and an unfinished one keeps those after it at theirs.
-func (t *earlierTrials) isWorthAPlace(now *comparison, e *earlierWork, task uint64) bool {
-	if now.use.GetSize() && e.size != now.Size() {
-		return false
-	}
-	if now.use.GetIndex() {
-		return task == uint64(t.starts+len(t.points))*t.space.Repeats()
-	}
-	return e.done.Contains(task)
-}
-
-// add leaves out a point that the search has already, or could not draw.
-func (t *earlierTrials) add(point sharding.Point, withAnyRepeat bool) {
-	trial, isRepetition, ok := t.space.FindTrial(string(point.AppendWritten(nil)))
-	if !ok || (!isRepetition && !withAnyRepeat) {
-		return
-	}
-	if id := sharding.ParamsIdentity(trial); !t.has[id] {
-		t.has[id] = true
-		t.points = append(t.points, trial)
-	}
 }
 
 // beginAdaptiveSearch reports whether no point is left to draw.
@@ -176,27 +115,23 @@ func beginAdaptiveSearch(out *plan, now *comparison, trials *earlierTrials) (isF
 		out.drawnPoints = append(out.drawnPoints, search.DrawTrial(nil)...)
 	}
 	for _, trial := range trials.points {
-		if uint64(search.Tasks()) < now.Size() {
-			out.drawnPoints = append(out.drawnPoints, search.AdoptTrial(string(trial.AppendWritten(nil)))...)
-		}
+		out.drawnPoints = append(out.drawnPoints, search.AdoptTrial(string(trial.AppendWritten(nil)))...)
 	}
 	now.SetAdded(out.drawnPoints)
 	return now.Known() == now.Size(), nil
 }
 
-// beginSampledSearch replaces the sweep of the job by one with the trials as start points, unless it has them anyway, or
-// only such points. It reports whether no point is left to draw.
+// beginSampledSearch replaces the sweep of the job by one with the trials as start points, unless it has them anyway.
+// It reports whether no point is left to draw.
 func beginSampledSearch(out *plan, now *comparison, trials *earlierTrials) (isFull bool, _ error) {
 	written := writtenSweepOf(now.Spec)
 	own := now.Space()
 	foreign := lackedTrials(own, trials.points)
-	room := min(int(written.GetPoints()), sharding.MaxStartPoints) - trials.starts //nolint:gosec // at most MaxDistinct
-	if isAllKnown := len(trials.points)-len(foreign) >= room; len(foreign) == 0 || isAllKnown {
+	if len(foreign) == 0 {
 		return false, nil
 	}
-	all := trials.points[:min(room, len(trials.points))]
 	// Without its own points among the start points, the sweep need not become a list to avoid duplicates.
-	choices := [][]sharding.Point{foreign[:min(room, len(foreign))], all}
+	choices := [][]sharding.Point{foreign, trials.points}
 	if now.dependsOnPosition() {
 		choices = choices[1:]
 	}
@@ -209,11 +144,11 @@ func beginSampledSearch(out *plan, now *comparison, trials *earlierTrials) (isFu
 		if err != nil {
 			return false, err
 		}
-		if space.Len() == now.Size() && len(lackedTrials(space, all)) == 0 {
+		if space.Len() == now.Size() && len(lackedTrials(space, trials.points)) == 0 {
 			renumberTasks(now, own, space)
 			now.SetSweep(sweep, space)
 			out.response.Sweep = sweep
-			return uint64(trials.starts+len(all)) == written.GetPoints(), nil
+			return uint64(trials.starts+len(trials.points)) == written.GetPoints(), nil
 		}
 	}
 	return false, nil
@@ -228,17 +163,18 @@ func lackedTrials(space *sharding.Space, trials []sharding.Point) []sharding.Poi
 }
 
 // renumberTasks moves what concerns single tasks of the job from the points that its client knew to those that it gets.
+// Only the client can tell which paths a point names, so an adopted trial may name any that its own job had.
 func renumberTasks(now *comparison, from, to *sharding.Space) {
 	mover := sharding.NewTaskMover(from, to)
 	for _, w := range now.Spec.GetProvenance().GetWatched() {
 		if tasks, err := sharding.ParsePacked(w.GetTasks()); err == nil && !tasks.Empty() {
-			w.Tasks = mover.Move(tasks).AppendPacked(nil)
+			w.Tasks = mover.Move(tasks, true).AppendPacked(nil)
 		}
 	}
 	for _, j := range now.earlier {
 		stale := slices.Clone(j.verdict.Stale) // accepted jobs share the list
 		for i := range stale {
-			stale[i].Tasks = mover.Move(stale[i].Tasks)
+			stale[i].Tasks = mover.Move(stale[i].Tasks, !stale[i].IsNewPath)
 		}
 		j.verdict.Stale = stale
 	}

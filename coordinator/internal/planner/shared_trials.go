@@ -4,15 +4,20 @@ package planner
 
 import (
 	"context"
+	"fmt"
 	"iter"
+	"maps"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/cluster/secret"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -33,7 +38,11 @@ func hasTrials(spec *volleyv1.JobSpec) bool {
 	return spec.GetProvenance() != nil && isWhole && (isSingleTask || spec.GetSpace().GetSweep() != nil)
 }
 
-type otherNameCase struct{ now, earlier *volleyv1.JobSpec }
+type otherNameCase struct {
+	now, earlier *volleyv1.JobSpec
+	// keeper may be nil.
+	keeper *secret.Keeper
+}
 
 // otherNameRules say whether a job of the project with another name may have trials of a sweep.
 var otherNameRules = reuse.Rules[otherNameCase, bool]{
@@ -47,8 +56,29 @@ var otherNameRules = reuse.Rules[otherNameCase, bool]{
 	}, Then: false},
 	// The name is a parameter then.
 	{Name: "program-reads-job-name", When: func(c otherNameCase) bool { return sharding.ReadsOfPrograms(c.now).GetJobName() }, Then: false},
+	// With `reuse: false`, its user has said that no result stands in for a run.
+	{Name: "job-that-runs-each-time", When: func(c otherNameCase) bool { return c.earlier.GetWantsNewLook() }, Then: false},
+	// A new value for the same job is a renewed key. Two jobs may be for a test database and the real one.
+	{Name: "other-secrets", When: otherNameCase.hasOtherSecrets, Then: false},
 	// Its points tell.
 	{Name: "may-have-trials", Then: true},
+}
+
+func (c otherNameCase) hasOtherSecrets() bool {
+	valuesOf := func(spec *volleyv1.JobSpec) map[string]string {
+		values := map[string]string{}
+		for _, s := range spec.GetSecrets() {
+			if strings.HasPrefix(s.GetName(), "VOLLEY_") { // Volley has gathered it, such as the variables of the shell
+				continue
+			}
+			values[s.GetName()] = s.GetValue()
+			if c.keeper != nil && len(s.GetSealed()) > 0 {
+				values[s.GetName()], _ = c.keeper.Open(s.GetName(), s.GetSealed()) // a lost value differs from the new one
+			}
+		}
+		return values
+	}
+	return !maps.Equal(valuesOf(c.now), valuesOf(c.earlier))
 }
 
 func isPartOfRun(spec *volleyv1.JobSpec) bool {
@@ -81,9 +111,9 @@ type trialSource struct {
 }
 
 // listTrialSources returns the jobs that matching by name and parameters would miss, the newest first.
-func listTrialSources(ctx context.Context, eng request.Engine, spec *volleyv1.JobSpec) (sources []trialSource, _ error) {
+func listTrialSources(ctx context.Context, pl *Planner, spec *volleyv1.JobSpec) (sources []trialSource, _ error) {
 	who := request.RightsOf(ctx)
-	err := eng.View(ctx, func(st *state.State) {
+	err := pl.engine.View(ctx, func(st *state.State) {
 		ids := slices.Concat(comparableJobs(st, who, spec.GetName()), listJobsOfOtherNames(st, who, spec))
 		slices.Sort(ids)
 		for _, id := range slices.Backward(ids) {
@@ -94,7 +124,7 @@ func listTrialSources(ctx context.Context, eng request.Engine, spec *volleyv1.Jo
 	})
 	return slices.DeleteFunc(sources, func(s trialSource) bool {
 		if s.spec.GetName() != spec.GetName() {
-			return !otherNameRules.Decide(otherNameCase{spec, s.spec}).Then
+			return !otherNameRules.Decide(otherNameCase{spec, s.spec, pl.Secrets}).Then
 		}
 		return sharding.HaveSameTemplates(spec, s.spec) || !sharding.MayRunSameCommand(spec, s.spec)
 	}), err
@@ -106,7 +136,7 @@ func findJobsWithSharedTrials(ctx context.Context, pl *Planner, now *comparison)
 	if !knowsTrialsByCommand(now.Spec) || now.Size() > pl.MaxPoints {
 		return nil, nil //nolint:nilnil // there are none
 	}
-	sources, err := listTrialSources(ctx, pl.engine, now.Spec)
+	sources, err := listTrialSources(ctx, pl, now.Spec)
 	if err != nil {
 		return nil, err
 	}
@@ -211,5 +241,20 @@ func trialsAsPoints(ctx context.Context, theirs *points.Points, matcher *shardin
 				return
 			}
 		}
+	}
+}
+
+// noteTrialsOfOtherNames tells where results come from that the user may not expect.
+func noteTrialsOfOtherNames(p *plan, now *comparison) {
+	var sources []string
+	isListed := map[uint64]bool{}
+	for _, r := range p.reuse {
+		if j := now.earlier[r.GetFromJob()]; now.hasOtherName(j) && !isListed[j.ID] {
+			isListed[j.ID] = true
+			sources = append(sources, fmt.Sprintf("job %d (%s)", j.ID, j.Spec.GetName()))
+		}
+	}
+	if len(sources) > 0 {
+		p.response.Reasons = append(p.response.Reasons, "takes trials of "+render.FirstNames(sources))
 	}
 }

@@ -53,6 +53,8 @@ func (v *Verdict) IsBeyondDoubt() bool {
 type StaleTasks struct {
 	Tasks  *sharding.Set
 	Reason string
+	// IsNewPath says that no task of the earlier job has named the path in question.
+	IsNewPath bool
 }
 
 // Compare judges the earlier jobs of a new one's name and project, the newest first. The new job's

@@ -48,7 +48,7 @@ func jobInputsChange(since uint64) string {
 // TasksWithOtherInputs returns those of the new job's tasks that get other files from other jobs than the earlier
 // job's tasks from fromFirst on.
 func TasksWithOtherInputs(now, earlier *Job, tasks sharding.Run, fromFirst uint64) StaleTasks {
-	stale := StaleTasks{new(sharding.Set), jobInputsChange(earlier.ID)}
+	stale := StaleTasks{Tasks: new(sharding.Set), Reason: jobInputsChange(earlier.ID)}
 	is, was := now.Spec.GetJobInputs().GetTasks(), earlier.Spec.GetJobInputs().GetTasks()
 	for i := tasks.First; i < min(tasks.End(), uint64(len(is))); i++ {
 		if from := fromFirst + i - tasks.First; from >= uint64(len(was)) || !isSameFiles(now.Spec.GetJobInputs(), is[i].GetFiles(), was[from].GetFiles()) {

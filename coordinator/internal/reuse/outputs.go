@@ -120,7 +120,7 @@ func markOverwritten(now *Job, earlier []*Job, verdicts []Verdict) {
 		}
 		for i := last + 1; i < len(earlier) && tasks.Len() == 1; i++ {
 			if v := &verdicts[i]; v.Same && !v.Accepted {
-				v.Stale = append(slices.Clip(v.Stale), StaleTasks{tasks, fmt.Sprintf("job %d has overwritten %s", earlier[last].ID, w.GetPath())})
+				v.Stale = append(slices.Clip(v.Stale), StaleTasks{Tasks: tasks, Reason: fmt.Sprintf("job %d has overwritten %s", earlier[last].ID, w.GetPath())})
 			}
 		}
 	}

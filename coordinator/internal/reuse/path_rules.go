@@ -167,7 +167,7 @@ func addChange(c *pathCase, v *Verdict) {
 	if decide(c.now, scopeRules, c) {
 		v.Changes = append(v.Changes, reason)
 	} else {
-		v.Stale = append(v.Stale, StaleTasks{c.namingTasks(), reason})
+		v.Stale = append(v.Stale, StaleTasks{Tasks: c.namingTasks(), Reason: reason, IsNewPath: c.was == nil && c.job.recordsLike(c.now)})
 	}
 }
 

@@ -36,15 +36,18 @@ var programRules = Rules[fileCase, bool]{
 	// No task has opened it.
 	{"python-file-not-opened", func(c fileCase) bool { return c.isComplete(reads.OpensUnknown) && !c.showsUse(c.Change) }, true},
 	// Python tells nothing in an image, so the command has to.
-	{"python-in-image", func(c fileCase) bool { return c.job.Spec.GetContainer() != nil && c.startsPython() }, true},
+	{"python-in-image", func(c fileCase) bool { return c.job.Spec.GetContainer() != nil && c.isRunByCommand() }, true},
 	// Some program has read it without running it, or nobody knows.
 	{"python-file-as-data", nil, false},
 }
 
-var pythonLauncherRE = lazyregexp.New(`(^|[\s/])(python[\d.]*|torchrun|accelerate|deepspeed|uv)\s`)
+var pythonLauncherRE = lazyregexp.New(`(^|[\s/])(python[\d.]*|torchrun|accelerate|deepspeed)\s`)
 
-func (c fileCase) startsPython() bool {
+// isRunByCommand reports whether the command starts Python, and does not give it the file as an argument of a program.
+func (c fileCase) isRunByCommand() bool {
 	spec := c.job.Spec
-	words := slices.Concat(spec.GetContainer().GetEntrypoint(), spec.GetCommand(), []string{spec.GetRun()})
-	return pythonLauncherRE.MatchString(strings.Join(words, " "))
+	line := strings.Join(slices.Concat(spec.GetContainer().GetEntrypoint(), spec.GetCommand(), []string{spec.GetRun()}), " ")
+	before, _, isNamed := strings.Cut(line, c.Name)
+	isArgument := isNamed && (strings.Contains(before, " -m ") || strings.Contains(before, ".py "))
+	return pythonLauncherRE.MatchString(line) && !isArgument
 }

@@ -34,6 +34,7 @@ func commentRows() []row {
 		{"python-file-not-opened", "+", commenting("a", "a", guessed, reads.LookupsUnknown, 0)},
 		{"python-in-image", "+", inImage(commenting("a", "a", named, reads.LookupsUnknown, reads.Read), "/opt/bin/python3.15", "train.py")},
 		{"python-file-as-data", "-", inImage(commenting("a", "a", named, reads.LookupsUnknown, reads.Read), "wc", "train.py")},
+		{"python-file-as-data", "-", inImage(commenting("a", "a", named, reads.LookupsUnknown, reads.Read), "python", "-m", "flake8", "train.py")},
 		{"python-file-as-data", "-", commenting("a", "a", named, 0, reads.Read)},
 		{"python-file-as-data", "-", commenting("a", "a", named, reads.OpensUnknown, 0)},
 	}

@@ -95,6 +95,8 @@ type deliverer struct {
 	ledger   *Ledger
 	asideDir string
 	restores bool
+	// isShared says that the ledger may have the files of jobs with other names.
+	isShared bool
 	// began becomes the time of all written files, so that make finds none older than another.
 	began time.Time
 }
@@ -114,7 +116,7 @@ func Deliver(ctx context.Context, req Request) (out Outcome, _ error) {
 	out.AsideDir = filepath.Join(l.stateDir, asideName, filepath.Base(req.Job.GetName()+"-"+req.Job.GetId()))
 	// The rules of reuse take a file that is dated within the job for one that its tasks have written in place.
 	time.Sleep(min(fileClockLag, time.Until(time.UnixMilli(req.Job.GetStoppedAt()).Add(fileClockLag))))
-	d := &deliverer{ledger: l, asideDir: out.AsideDir, restores: req.Restores, began: time.Now()}
+	d := &deliverer{ledger: l, asideDir: out.AsideDir, restores: req.Restores, isShared: req.TrialsKey != "", began: time.Now()}
 	before := maps.Clone(l.stored.Files)
 	createdAt := req.Job.GetCreatedAt()
 	out.Statuses = make([]Status, len(req.Files))
@@ -236,7 +238,8 @@ func (d *deliverer) replaceFile(ctx context.Context, f File, target string, old 
 	status := Written
 	// A download may take long, so the file is judged at the last moment.
 	err := f.Write(ctx, target, func() error {
-		switch isOwn := old.matches(target); {
+		isOwn := old.matches(target) && (!d.isShared || old.Writer == f.Writer)
+		switch {
 		case isOwn && bytes.Equal(old.Versions[0].Digest, f.Original): // the task has continued it
 			return nil
 		case isOwn && old.Original == nil:

@@ -25,21 +25,29 @@ func LedgerNameOf(spec *volleyv1.JobSpec) string {
 	return spec.GetName() + "\x00" + placeholderRE.ReplaceAllString(command, "")
 }
 
-// TrialsKeyOf is equal for two sweeps with Provenance.by_content that differ only in their names, samplers and numbers.
-// They share their trials, so what one has delivered is no input of the other. A word such as "eval" among the values
-// may make a job that reads it. The key is empty for all other jobs.
+// TrialsKeyOf is equal for two sweeps with Provenance.by_content that differ only in their names, their samplers and the
+// numbers that they search. They share their trials, so what one has delivered is no input of the other. A value such as
+// "eval", true or a single 2 may make a later stage, which reads it. The key is empty for all other jobs.
 func TrialsKeyOf(spec *volleyv1.JobSpec) string {
 	sweep := sharding.SweepAsWritten(spec.GetSpace().GetSweep())
 	if sweep == nil || !spec.GetProvenance().GetByContent() || spec.GetStepOf() != nil {
 		return ""
 	}
 	words := sharding.WrittenNames(sweep)
-	values := slices.Clip(sweep.GetTable().GetCells())
-	for _, p := range sweep.GetParams() {
-		values = append(values, p.GetChoices().GetValues()...)
+	addValues := func(name string, values []*volleyv1.Value) {
+		for _, v := range values {
+			value := sharding.ValueOf(v)
+			isNumber := value.Kind() == sharding.KindInt || value.Kind() == sharding.KindFloat
+			if !isNumber || len(values) == 1 {
+				words = append(words, name+"="+value.String())
+			}
+		}
 	}
-	for _, v := range values {
-		words = append(words, "="+v.GetStringValue())
+	for _, p := range sweep.GetParams() {
+		addValues(p.GetName(), p.GetChoices().GetValues())
+	}
+	for _, cell := range sweep.GetTable().GetCells() {
+		addValues("", []*volleyv1.Value{cell})
 	}
 	for _, v := range spec.GetEnv() {
 		if !strings.HasPrefix(v.GetName(), "VOLLEY_") { // the loader adds its own later
@@ -49,7 +57,7 @@ func TrialsKeyOf(spec *volleyv1.JobSpec) string {
 	for _, config := range sweep.GetConfigFiles() {
 		words = append(words, config.GetPath())
 	}
-	words = append(words, "=", strconv.Itoa(len(spec.GetDependsOn())))
+	words = append(words, strconv.Itoa(len(spec.GetDependsOn())))
 	slices.Sort(words)
 	text := slices.Concat([]string{spec.GetRun()}, spec.GetCommand(), slices.Compact(words))
 	return placeholderRE.ReplaceAllString(strings.Join(text, "\x00"), "")

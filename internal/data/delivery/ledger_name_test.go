@@ -29,6 +29,15 @@ func TestSweepsWithTheSameTrialsShareALedger(t *testing.T) {
 	if !isOutput("job", "train", "b.pt") {
 		t.Error("the first name does not know what the second has delivered")
 	}
+	other := p.file("a.pt", "other weights")
+	other.Writer = "tuning"
+	req := p.request(3, other)
+	req.TrialsKey = "train"
+	out, err := Deliver(t.Context(), req)
+	p.must(err)
+	if got := readAll(out.SetAside...); got != "weights" {
+		t.Errorf("of the other name's file, %q was set aside", got)
+	}
 	if !isOutput("tuning", "edited", "a.pt") || !isOutput("tuning", "", "b.pt") {
 		t.Error("the second name has lost its ledger with an edit")
 	}
@@ -46,14 +55,15 @@ func TestTrialsKey(t *testing.T) {
 	const (
 		train = `params: {name: "mode" choices: {values: {string_value: "train"}}} `
 		eval  = `params: {name: "mode" choices: {values: {string_value: "eval"}}} `
-		list  = `params: {name: "lr" choices: {values: {double_value: 0.1}}} `
+		list  = `params: {name: "lr" choices: {values: {double_value: 0.1} values: {double_value: 0.2}}} `
 		wide  = `params: {name: "lr" float_range: {max: 1}} sampler: SAMPLER_TPE `
 	)
 	first := keyOf(`name: "a" space: {sweep: {` + train + list + `}}`)
 	for text, isSame := range map[string]bool{
-		`name: "b" space: {sweep: {` + wide + train + `}}`:                      true,
-		`space: {sweep: {` + eval + list + `}}`:                                 false,
-		`env: {name: "MODE" value: "x"} space: {sweep: {` + train + list + `}}`: false,
+		`name: "b" space: {sweep: {` + wide + train + `}}`:                                           true,
+		`space: {sweep: {` + eval + list + `}}`:                                                      false,
+		`env: {name: "MODE" value: "x"} space: {sweep: {` + train + list + `}}`:                      false,
+		`space: {sweep: {` + train + `params: {name: "lr" choices: {values: {double_value: 0.1}}}}}`: false,
 		`space: {array: 3}`: false,
 	} {
 		if (keyOf(text) == first) != isSame {

@@ -136,7 +136,7 @@ var (
 		Name:           "no-points-left",
 		Severity:       Info,
 		Meaning:        "A search has changed, but earlier jobs have drawn all its points.",
-		Remedy:         "raise sweep.points to search on, or use --fresh",
+		Remedy:         "raise sweep.points or --trials to search on, or use --fresh",
 		FunctionRemedy: "raise points= to search on, or use fresh=True",
 		PythonRemedy:   "raise sweep.points to search on, or use fresh=True",
 		Separator:      ": ",
