@@ -81,9 +81,9 @@ bench-project: build ## CPU time for a project's files, environment, history and
 	python3 -B bench/project/project_costs.py $(PROJECT)
 
 .PHONY: bench-search
-bench-search: build ## Compare the sampler tpe with Optuna's on test functions (SEARCH='--trials 50 --seeds 5')
-	@$(call bench-packages,optuna==5.1.0)
-	$(BENCH_PYTHON) -B bench/search/compare.py $(SEARCH)
+bench-search: build ## Compare the samplers gp and tpe with Optuna's, on test functions and real models (SEARCH='--seeds 5', '--only cpu')
+	@$(call bench-packages,greenlet==3.5.6 optuna==5.1.0 psutil==7.2.2 scikit-learn==1.10.0 scipy==1.18.1 torch==2.16.0)
+	OMP_NUM_THREADS=1 OPENBLAS_NUM_THREADS=1 $(BENCH_PYTHON) -B bench/search/compare.py $(SEARCH)
 
 .PHONY: bench-warm
 bench-warm: build ## Compare warm programs with multiprocessing.Pool and Dask, in records a second

@@ -1,106 +1,73 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Compares `sampler: tpe` with Optuna's TPESampler and with random search, on test functions whose minimum is 0."""
+"""Compares Volley's adaptive samplers with Optuna's: the best loss that they find, and the CPU time of a suggestion."""
 
 import argparse
-import json
 import math
 import statistics
-import subprocess
 import sys
+from collections.abc import Iterable
 from pathlib import Path
-from typing import Any
-
-import optuna
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "project"))
 
+import optuna_search
+import problems
 import user_project
+import volley_search
 
-# The parameters of a sweep, as in a job file.
-Params = dict[str, dict[str, list[Any]]]
-
-
-def make_cube(dimensions: int, low: float, high: float) -> Params:
-    return {f"x{i}": {"float": [low, high]} for i in range(dimensions)}
-
-
-def sum_terms(term: str, count: int) -> str:
-    return "(" + " + ".join(term.format(x=f"x{i}", y=f"x{i + 1}") for i in range(count)) + ")"
+# The suggestions after so many trials are timed, and so many of them.
+TIMED_AFTER = 200
+TIMED_SUGGESTIONS = 10
+TIMED_PROBLEMS = ("Rosenbrock, 4", "Styblinski-Tang, 8", "log, integer and 2 categorical")
 
 
-# Each formula is valid in Python and, with ^ for **, in awk.
-FUNCTIONS: dict[str, tuple[str, Params]] = {
-    "Branin, 2 parameters": (
-        "(y - 0.12918451 * x**2 + 1.59154943 * x - 6)**2 + 9.60211264 * (cos(x) + 1)",
-        {"x": {"float": [-5, 10]}, "y": {"float": [0, 15]}},
-    ),
-    "Rosenbrock, 4": (sum_terms("100 * ({y} - {x}**2)**2 + (1 - {x})**2", 3), make_cube(4, -2, 2)),
-    "Rastrigin, 5": (sum_terms("10 + {x}**2 - 10 * cos(6.28318531 * {x})", 5), make_cube(5, -5.12, 5.12)),
-    "Styblinski-Tang, 8": (sum_terms("39.16617 + ({x}**4 - 16 * {x}**2 + 5 * {x}) / 2", 8), make_cube(8, -5, 5)),
-    "log, integer and 2 categorical": (
-        '(log(lr) + 7 - 3 * (opt == "b"))**2 / 4 + (depth - 9)**2 / 20 + (opt != "b") + (act != "c") / 2',
-        {
-            "lr": {"log": [1e-6, 1]},
-            "depth": {"int": [1, 32]},
-            "opt": {"values": list("abc")},
-            "act": {"values": list("abcde")},
-        },
-    ),
-}
-
-
-def best_of_volley(project: user_project.Project, formula: str, params: Params, trials: int, seed: int) -> float:
-    variables = [word for name in params for word in ("-v", f"{name}={{{name}}}")]
-    job = {
-        "command": ["awk", *variables, f"BEGIN {{ loss = {formula.replace('**', '^')}; print loss }}"],
-        "sweep": {"sampler": "tpe", "points": trials, "seed": seed, "params": params},
-        "metric": {"name": "loss", "goal": "min", "pattern": r"(\S+)"},
-        "concurrency": 1,
-    }
-    project.forget_runs()
-    (project.folder / "search.yaml").write_text(json.dumps(job))
-    command = [project.env["VOLLEY_BINARY"], "run", "search.yaml", "-o", "json"]
-    done = subprocess.run(command, cwd=project.folder, env=project.env, check=True, capture_output=True)
-    return float(json.loads(done.stdout)["best"]["value"])
-
-
-def best_of_optuna(formula: str, params: Params, trials: int, sampler: optuna.samplers.BaseSampler) -> float:
-    def objective(trial: optuna.Trial) -> float:
-        point: dict[str, Any] = {}
-        for name, axis in params.items():
-            [(form, values)] = axis.items()
-            if form == "values":
-                point[name] = trial.suggest_categorical(name, values)
-            elif form == "int":
-                point[name] = trial.suggest_int(name, *values)
-            else:
-                point[name] = trial.suggest_float(name, *values, log=form == "log")
-        return float(eval(formula, {"cos": math.cos, "log": math.log}, point))
-
-    study = optuna.create_study(sampler=sampler)
-    study.optimize(objective, n_trials=trials)
-    return study.best_value
+def find_best(losses: Iterable[float]) -> float:
+    return min(loss for loss in losses if not math.isnan(loss))
 
 
 def format_quartiles(values: list[float]) -> str:
-    low, median, high = statistics.quantiles(values)
-    return f"{median:.3g} ({low:.3g} to {high:.3g})"
+    low, median, high = (f"{value:.0f}" if value >= 1000 else f"{value:.3g}" for value in statistics.quantiles(values))
+    return f"{median} ({low} to {high})"
+
+
+def compare_losses(project: user_project.Project, args: argparse.Namespace) -> None:
+    trials = args.trials
+    print(f"| problem | `gp`, {trials} trials | `tpe`, {trials} | `GPSampler`, {trials} | `TPESampler`, {2 * trials} |\n|---|---|---|---|---|")
+    for name, problem in problems.PROBLEMS.items():
+        columns = []
+        for sampler in ("gp", "tpe"):
+            searches = (volley_search.search(project, problem, sampler, count=trials, at_once=args.at_once, seed=seed) for seed in range(args.seeds))
+            columns.append([find_best(trial.loss for trial in search) for search in searches])
+        for sampler, count, seeds in (("GPSampler", trials, args.gp_seeds or args.seeds), ("TPESampler", 2 * trials, args.seeds)):
+            columns.append([find_best(optuna_search.search(name, sampler, count, args.at_once, seed)) for seed in range(seeds)])
+        print(f"| {name} | {' | '.join(map(format_quartiles, columns))} |", flush=True)
+
+
+def compare_cpu(project: user_project.Project, args: argparse.Namespace) -> None:
+    """Both go on from Volley's trials. Volley's time includes running and recording a task."""
+    print(f"| CPU time of a suggestion after {TIMED_AFTER} trials | `gp` | `GPSampler` |\n|---|---|---|")
+    for name in TIMED_PROBLEMS:
+        problem = problems.PROBLEMS[name]
+        trials = volley_search.search(project, problem, "gp", count=TIMED_AFTER + TIMED_SUGGESTIONS, at_once=args.at_once, seed=0)
+        ours = (trials[-1].cpu_seconds - trials[TIMED_AFTER - 1].cpu_seconds) / TIMED_SUGGESTIONS
+        theirs = optuna_search.time_suggestion(problem, [trial.point for trial in trials[:TIMED_AFTER]], args.at_once, TIMED_SUGGESTIONS)
+        print(f"| {name} | {ours * 1000:.0f} ms | {theirs * 1000:.0f} ms |", flush=True)
 
 
 def main() -> None:
+    tables = {"losses": compare_losses, "cpu": compare_cpu}
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--trials", type=int, default=100)
+    parser.add_argument("--only", choices=tables, help="print one of the tables")
+    parser.add_argument("--trials", type=int, default=50, help="Optuna's TPESampler gets twice as many")
+    parser.add_argument("--at-once", type=int, default=4)
     parser.add_argument("--seeds", type=int, default=20)
+    parser.add_argument("--gp-seeds", type=int, help="fewer for GPSampler, which takes two minutes for each")
     args = parser.parse_args()
-    optuna.logging.set_verbosity(optuna.logging.ERROR)
-    print(f"| function | Volley | Optuna {optuna.__version__} | random |\n|---|---|---|---|")
-    seeds = range(args.seeds)
-    for name, (formula, params) in FUNCTIONS.items():
-        with user_project.create({}) as project:
-            columns = [[best_of_volley(project, formula, params, args.trials, seed) for seed in seeds]]
-        for sampler in (optuna.samplers.TPESampler, optuna.samplers.RandomSampler):
-            columns.append([best_of_optuna(formula, params, args.trials, sampler(seed=seed)) for seed in seeds])
-        print(f"| {name} | {' | '.join(map(format_quartiles, columns))} |", flush=True)
+    with user_project.create({}, files=0, environment=None) as project:
+        for name, print_table in tables.items():
+            if args.only in (None, name):
+                print_table(project, args)
+                print()
 
 
 if __name__ == "__main__":
