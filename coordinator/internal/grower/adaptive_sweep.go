@@ -61,7 +61,8 @@ func (s *adaptiveSweep) drawWantedPoints(ctx context.Context) error {
 	}
 	if s.search == nil || s.search.Tasks() != len(drawn) {
 		s.values = nil
-		if s.search, err = sampler.NewSearch(s.spec.GetSpace().GetSweep(), drawn); err != nil {
+		s.search, err = sampler.NewSearch(s.spec.GetSpace().GetSweep(), drawn)
+		if err != nil {
 			return err
 		}
 		s.search.SetPer(s.spec.GetMetric().GetPer())

@@ -17,7 +17,8 @@ const (
 	// maxLevels is the number of values above which a range counts as continuous.
 	maxLevels = 256
 	// absentNumber and absentCategory are where a point lies on the side of a parameter that it lacks. No category lies at 0.
-	absentNumber, absentCategory = 0.5, 0
+	absentNumber   = 0.5
+	absentCategory = 0
 	// rarestTries is the number of random values of metric.per among which the rarest is taken.
 	rarestTries = 200
 )

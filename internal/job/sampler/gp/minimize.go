@@ -38,7 +38,8 @@ func minimize(f func(x, gradient []float64) float64, start []float64, within box
 	gradient := make([]float64, len(x))
 	value = f(x, gradient)
 	var past []pastStep
-	for step, smallGains := 0, 0; step < how.maxSteps && smallGains < 2; step++ {
+	smallGains := 0
+	for step := 0; step < how.maxSteps && smallGains < 2; step++ {
 		direction := chooseDirection(within.freePart(gradient, x, gradient), past, how.firstStep)
 		next, nextGradient, nextValue := searchLine(f, x, gradient, value, within.freePart(direction, x, gradient), within)
 		if next == nil {

@@ -10,7 +10,8 @@ import (
 
 const (
 	// maxFitted trials decide the settings, and the process sees maxSeen. The time of either grows with the cube.
-	maxFitted, maxSeen = 100, 300
+	maxFitted = 100
+	maxSeen   = 300
 	// maxFailed more are known to it as places that have been tried.
 	maxFailed = 100
 )

@@ -14,7 +14,8 @@ import (
 const (
 	// A minimum is found when the expected improvement is below leastGain. From then on, half of the suggestions polish it, and
 	// the others aim to beat it by boldMargin, so they look elsewhere. Margins and gains are in standard deviations of the warped losses.
-	leastGain, boldMargin = 1e-4, 0.2
+	leastGain  = 1e-4
+	boldMargin = 0.2
 	// pendingMargin is by how much a pending trial has to be beaten. Without it, its twin would be worth trying.
 	pendingMargin = 1e-3
 	// maxPending trials that still run are kept away from, the newest ones.
@@ -22,7 +23,8 @@ const (
 	// randomCandidates are drawn from the whole cube.
 	randomCandidates = 100
 	// So many mutations are drawn near each of the best mutatedLeaders trials, and as many again near the best of all.
-	mutatedLeaders, mutations = 5, 20
+	mutatedLeaders = 5
+	mutations      = 20
 	// climbedCandidates, the best ones, are improved by a local search.
 	climbedCandidates = 4
 	// climbRounds bounds how often a climb turns from continuous sides to those with levels.

@@ -10,7 +10,10 @@ import (
 )
 
 // An outlier has more than outlierFactor times the upper quartile of the excess, or more than maxFence times its median.
-const outlierFactor, maxFence = 3, 1000
+const (
+	outlierFactor = 3
+	maxFence      = 1000
+)
 
 // measureExcess returns how far each loss is above the least, in units of the median of those that are above it. The
 // losses must be finite. An outlier is drawn in, so that a trial that has diverged does not flatten all others.
