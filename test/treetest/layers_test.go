@@ -46,7 +46,7 @@ var layers = []layer{
 	{folder: "internal/job/tablespec", allow: []string{"proto", "sharding", "internal"}, reason: "pure: a spec in, its description for a table's folder out"},
 	{folder: "internal/job/jobchecks", allow: []string{"proto", "sharding", "internal", "internal/job/tablespec"}, reason: "commands and the console find the same warnings"},
 	{folder: "internal/job/timelimit", allow: []string{}, reason: "a worker and its tasks share this request"},
-	{folder: "internal/job/sampler", allow: []string{"proto", "sharding"}, reason: "pure: results in, points out"},
+	{folder: "internal/job/sampler", allow: []string{"proto", "sharding"}, tests: []string{"internal"}, reason: "pure: results in, points out"},
 	{folder: "internal/job/batchscript", allow: []string{"proto", "sharding", "internal"}, reason: "pure: a script and arguments in, options of sbatch out"},
 	{folder: "internal/job/batchstep", allow: []string{"proto", "sharding", "internal", "internal/job/batchscript", "internal/job/timelimit"}, reason: "it runs inside a task, and knows neither worker nor client"},
 	{folder: "internal/job/bestpoints", allow: []string{"proto", "sharding", "internal", "internal/job/sampler"}, reason: "pure: ranked results in, the points of a sweep out"},
