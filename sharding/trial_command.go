@@ -62,7 +62,8 @@ func newTrialCommand(spec *volleyv1.JobSpec, names *paramNameTable) (*trialComma
 	}
 	var err error
 	if spec.GetRun() != "" {
-		if c.run, err = parse(ParseRun, spec.GetRun()); err != nil {
+		c.run, err = parse(ParseRun, spec.GetRun())
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -37,10 +37,12 @@ func NewTrialMatcher(now *volleyv1.JobSpec, space *Space, earlier *volleyv1.JobS
 		earlierNames = earlierSpace.names
 	}
 	var err error
-	if m.now, err = newTrialCommand(now, space.names); err != nil {
+	m.now, err = newTrialCommand(now, space.names)
+	if err != nil {
 		return nil, err
 	}
-	if m.earlier, err = newTrialCommand(earlier, earlierNames); err != nil {
+	m.earlier, err = newTrialCommand(earlier, earlierNames)
+	if err != nil {
 		return nil, err
 	}
 	m.options = slices.Concat(m.now.options, m.earlier.options)

@@ -52,7 +52,7 @@ func trialJob(t *testing.T, command string, params ...string) (*volleyv1.JobSpec
 
 func TestTrialMatcher(t *testing.T) {
 	t.Parallel()
-	const all = "t.py {args:argparse}"
+	const all = "t.py {args!:argparse}"
 	for name, tt := range map[string]struct {
 		// Each has a command and its parameters. want is for the first point of earlier; empty: no match.
 		earlier, now []string
@@ -68,17 +68,17 @@ func TestTrialMatcher(t *testing.T) {
 		"variable":                   {[]string{"t.py {x} M:=a", "x=1"}, []string{"t.py {x} M:={m}", "x=1", "m=a"}, `{"x":1,"m":"a"}`},
 		"other variable":             {[]string{"t.py {x} M:=a", "x=1"}, []string{"t.py {y} M:=b", "y=1"}, ""},
 		"script":                     {[]string{"t.py 'a b' {x} | tee\n", "x=1"}, []string{"t.py {m} {x} | tee\n", "x=1", "m=a b"}, `{"x":1,"m":"a b"}`},
-		"option in another place":    {[]string{"t.py --m a --k 3 {args:argparse}", "x=1"}, []string{"t.py --k 3 {args:argparse}", "x=1", "m=b"}, `{"x":1,"m":"a"}`},
-		"option in a script":         {[]string{"t.py --m a {args:argparse}\n", "x=1"}, []string{all + "\n", "x=1", "m=b"}, `{"x":1,"m":"a"}`},
-		"option of a launcher":       {[]string{"t.py --m a sub {args:argparse}", "x=1"}, []string{"t.py sub {args:argparse}", "x=1", "m=a"}, ""},
+		"option in another place":    {[]string{"t.py --m a --k 3 {args!:argparse}", "x=1"}, []string{"t.py --k 3 {args!:argparse}", "x=1", "m=b"}, `{"x":1,"m":"a"}`},
+		"option in a script":         {[]string{"t.py --m a {args!:argparse}\n", "x=1"}, []string{all + "\n", "x=1", "m=b"}, `{"x":1,"m":"a"}`},
+		"option of a launcher":       {[]string{"t.py --m a sub {args!:argparse}", "x=1"}, []string{"t.py sub {args!:argparse}", "x=1", "m=a"}, ""},
 		"constants in another order": {[]string{"t.py --a 1 --b 2 {x}", "x=1"}, []string{"t.py --b 2 --a 1 {x}", "x=1"}, ""},
-		"flag":                       {[]string{"t.py --amp {args:argparse}", "x=1"}, []string{all, "amp=false,true", "x=1"}, `{"amp":true,"x":1}`},
+		"flag":                       {[]string{"t.py --amp {args!:argparse}", "x=1"}, []string{all, "amp=false,true", "x=1"}, `{"amp":true,"x":1}`},
 		"flag left out":              {[]string{"t.py --x {x}", "x=1"}, []string{all, "amp=true,false", "x=1"}, `{"amp":false,"x":1}`},
-		"Hydra":                      {[]string{"t.py m=a {args:hydra}", "x=1"}, []string{"t.py {args:hydra}", "x=1", "m=b"}, `{"x":1,"m":"a"}`},
+		"Hydra":                      {[]string{"t.py m=a {args!:hydra}", "x=1"}, []string{"t.py {args!:hydra}", "x=1", "m=b"}, `{"x":1,"m":"a"}`},
 		"hidden parameter stays":     {[]string{"t.py a", "seed=3"}, []string{"t.py {m}", "m=a", "seed=1"}, `{"m":"a","seed":3}`},
 		"hidden parameter is gone":   {[]string{"t.py a", "seed=3"}, []string{"t.py {m}", "m=a"}, ""},
 		"read by name":               {[]string{"t.py a $VOLLEY_PARAMS\n", "x=1"}, []string{"t.py {m} $VOLLEY_PARAMS\n", "x=1", "m=a"}, ""},
-		"rounded":                    {[]string{"t.py {x:.1f}", "x=0.11"}, []string{"t.py {y}", "y=0.1"}, ""},
+		"rounded":                    {[]string{"t.py {x!:.1f}", "x=0.11"}, []string{"t.py {y}", "y=0.1"}, ""},
 		"index is no constant":       {[]string{"t.py {x} {index}", "x=1"}, []string{"t.py {x} 0", "x=1"}, ""},
 		"index stays":                {[]string{"t.py a {index}"}, []string{"t.py {m} {index}", "m=a"}, `{"m":"a"}`},
 	} {

@@ -61,7 +61,7 @@ var layers = []layer{
 	{folder: "internal/data/dataset/remote", allow: []string{"sharding", "internal"}, reason: "it knows buckets and objects, and no job"},
 	{folder: "internal/data/destination", allow: []string{"internal", "internal/data/dataset/remote"}, reason: "it writes files, and knows no job"},
 	{folder: "internal/data/rowfiles", allow: []string{"proto", "internal", "internal/data/destination"}, reason: "it carries the files of a part, and knows no table"},
-	{folder: "internal/data/delivery", allow: []string{"proto", "internal", "internal/data/destination"}, reason: "it is given the files for a project, and knows no client"},
+	{folder: "internal/data/delivery", allow: []string{"proto", "sharding", "internal", "internal/data/destination"}, reason: "it is given the files for a project, and knows no client"},
 	{
 		folder: "internal/data/dataset", allow: []string{"internal/data/parquetpart", "proto", "sharding", "internal", "internal/data/dataset/remote"},
 		reason: "the records of a map are the same for client, coordinator and worker; it knows none of them",

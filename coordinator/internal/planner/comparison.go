@@ -79,8 +79,9 @@ func (c *comparison) sharesFilesWith(j *earlierJob) bool {
 		return true
 	}
 	p := c.Spec.GetProvenance()
-	return j.verdict.WroteOutputs || c.runsCommandsOf(j) && (len(p.GetOutputs()) > 0 ||
-		slices.ContainsFunc(p.GetWatched(), func(w *volleyv1.WatchedPath) bool { return w.GetMayWrite() && len(w.GetDigest()) > 0 }))
+	isWritten := func(w *volleyv1.WatchedPath) bool { return w.GetMayWrite() && len(w.GetDigest()) > 0 }
+	writesInPlace := len(p.GetOutputs()) > 0 || slices.ContainsFunc(p.GetWatched(), isWritten)
+	return j.verdict.WroteOutputs || (c.runsCommandsOf(j) && writesInPlace)
 }
 
 // writesSameFilesAs reports whether a point of a job that shares files with the new one has written those that

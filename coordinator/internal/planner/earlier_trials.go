@@ -193,10 +193,11 @@ func keepBestTrials(ctx context.Context, pl *Planner, now *comparison, candidate
 	for i, c := range candidates {
 		job := c.work.jobOf(c.task)
 		if _, isRead := losses[job]; job != 0 && !isRead {
-			var err error
-			if losses[job], err = readLosses(ctx, pl, now.Spec.GetMetric(), now.earlier[job]); err != nil {
+			ofJob, err := readLosses(ctx, pl, now.Spec.GetMetric(), now.earlier[job])
+			if err != nil {
 				return nil, err
 			}
+			losses[job] = ofJob
 		}
 		if _, isKnown := distances[c.work]; !isKnown {
 			distances[c.work] = 1

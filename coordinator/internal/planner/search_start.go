@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -95,8 +94,7 @@ func beginSearch(ctx context.Context, pl *Planner, out *plan, now *comparison, b
 	}
 	if isFull && !trials.hasGaps && !isSameSearch(before[0].spec) {
 		written := sharding.SweepAsWritten(sweep)
-		name := strings.ToLower(strings.TrimPrefix(written.GetSampler().String(), "SAMPLER_"))
-		text := fmt.Sprintf("earlier jobs have drawn all %d points, so %s draws none for the changed sweep", written.GetPoints(), name)
+		text := fmt.Sprintf("earlier jobs have drawn all %d points, so %s draws none for the changed sweep", written.GetPoints(), sharding.SamplerName(written.GetSampler()))
 		if trials.found > len(trials.points) {
 			text += fmt.Sprintf(" (they have %d in its ranges)", trials.found)
 		}

@@ -35,7 +35,8 @@ func knowsTrialsByCommand(spec *volleyv1.JobSpec) bool {
 func hasTrials(spec *volleyv1.JobSpec) bool {
 	isSingleTask := spec.GetSpace() == nil && spec.GetMultiNode() == nil && spec.GetFlow() == nil
 	isWhole := spec.GetDeferred() == nil && spec.GetSweepPoint() == nil && spec.GetCompanion() == nil
-	return spec.GetProvenance() != nil && isWhole && (isSingleTask || spec.GetSpace().GetSweep() != nil)
+	hasPoints := isSingleTask || spec.GetSpace().GetSweep() != nil
+	return spec.GetProvenance() != nil && isWhole && hasPoints
 }
 
 type otherNameCase struct {

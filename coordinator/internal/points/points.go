@@ -319,7 +319,8 @@ func (p *Points) SetDestinations(job string, c *volleyv1.Child) {
 func (p *Points) OutputPaths(i uint64) (_ outputpaths.Paths, err error) {
 	v := outputpaths.Values{Job: "0", Index: p.IndexAt(i)} // only `to` can name the job
 	if p.space != nil {
-		if v.Point, err = p.SweepPoint(i); err != nil {
+		v.Point, err = p.SweepPoint(i)
+		if err != nil {
 			return outputpaths.Paths{}, err
 		}
 	}

@@ -54,7 +54,7 @@ func TestEditionExpandsToOrdinarySettings(t *testing.T) {
 		var keys, set []string
 		for _, s := range file.doc.ofEdition {
 			set = append(set, s.Key+"="+s.Value)
-			if !strings.HasPrefix(s.Key, "warnings.") && !strings.HasPrefix(s.Key, "outputs.") && s.Key != "spareLoaders" {
+			if !strings.HasPrefix(s.Key, "warnings.") && !strings.HasPrefix(s.Key, "outputs.") && !slices.Contains([]string{"spareLoaders", "reuse.byContent"}, s.Key) {
 				keys = append(keys, s.Key)
 			}
 		}

@@ -221,7 +221,8 @@ func (w *pathWatcher) watchNamed(ctx context.Context, abs string, named *namedPa
 	}
 	if top != nil && top.Mode().IsRegular() && top.Size() <= w.o.FileBytes {
 		// A digester of its own, since data that mentions VOLLEY_INDEX does not read it.
-		file, d := &inputItem{abs: abs, name: name, kind: outsideFile}, digester{projectDir: w.projectDir, cache: w.cache, byContent: w.out.GetByContent()}
+		file := &inputItem{abs: abs, name: name, kind: outsideFile}
+		d := digester{projectDir: w.projectDir, cache: w.cache, byContent: w.out.GetByContent()}
 		if d.digest(ctx, file) == nil { // else it is unreadable, or being written
 			watched.Digest, watched.FileSize = file.input.GetDigest(), new(file.input.GetSize())
 			watched.CodeDigest = file.input.GetCodeDigest()

@@ -138,7 +138,8 @@ type line struct {
 func cutLine(text string) (_ line, rest string, ok bool) {
 	at := 0
 	for at < len(text) && text[at] != '\n' && text[at] != '#' {
-		if at = skipToken(text, at, 0); at == failed {
+		at = skipToken(text, at, 0)
+		if at == failed {
 			return line{}, "", false
 		}
 	}
