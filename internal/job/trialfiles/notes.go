@@ -39,6 +39,10 @@ const (
 	consulted
 	// fromProject: the old file is one of the job's inputs.
 	fromProject
+	// unlabeled: see [Use.LacksParameters].
+	unlabeled
+	// inherited: see [InheritedNote].
+	inherited
 )
 
 // Rewrite says how a file differs from what another trial has left there.
@@ -81,7 +85,9 @@ type Use struct {
 	IsPythonAlone bool
 	// IsInput: the file has come with the project.
 	IsInput bool
-	Rewrite Rewrite
+	// LacksParameters: the trial has parameters, and the path has the value of none. So another point may have had it before.
+	LacksParameters bool
+	Rewrite         Rewrite
 }
 
 func (u Use) isModelOrSave() bool { return u.Role >= Model }
@@ -155,7 +161,16 @@ func StartNote(name string, trial uint64, u Use) *volleyv1.PathUse {
 	if u.IsInput {
 		flags |= fromProject
 	}
+	if u.LacksParameters {
+		flags |= unlabeled
+	}
 	return &volleyv1.PathUse{Path: startMark + name, Uses: flags, EntriesStamp: trial}
+}
+
+// InheritedNote returns the note about a save that another trial of the job has left, and that this one names and has not
+// changed. Nothing tells whether it was read. abs has no links.
+func InheritedNote(abs string, trial uint64) *volleyv1.PathUse {
+	return &volleyv1.PathUse{Path: startMark + abs, Uses: inherited, EntriesStamp: trial}
 }
 
 // StampOfTrial takes what tells a trial from the others, also in a later job: its parameters, or else its index.

@@ -104,12 +104,13 @@ func TestSharedRules(t *testing.T) {
 	t.Parallel()
 	ofSeveral := func(flags uint32) sumCase { return sumOf(flags, reads.Varies, Job{}) }
 	checkRules(t, sharedRules, map[string][]sumCase{
-		"one-trial":             {sumOf(saved, StampOfTrial(nil), Job{})},
-		"filled-once-for-all":   {ofSeveral(filled), ofSeveral(filled | probablySaved | loaded | otherBytes)},
-		"content-was-replaced":  {ofSeveral(touched | otherBytes), ofSeveral(saved | sameBytes | otherBytes)},
-		"content-was-kept":      {ofSeveral(saved | sameBytes)},
-		"saved-by-a-trial":      {ofSeveral(saved | filled), ofSeveral(saved | loaded), ofSeveral(probablySaved)},
-		"only-read-or-doubtful": {ofSeveral(loaded), ofSeveral(touched)},
+		"inherited-with-equal-scores": {sumOf(inherited, StampOfTrial(nil), Job{CompareScores: func() Scores { return EqualScores }})},
+		"one-trial":                   {sumOf(saved, StampOfTrial(nil), Job{})},
+		"filled-once-for-all":         {ofSeveral(filled), ofSeveral(filled | probablySaved | loaded | otherBytes)},
+		"content-was-replaced":        {ofSeveral(touched | otherBytes), ofSeveral(saved | sameBytes | otherBytes)},
+		"content-was-kept":            {ofSeveral(saved | sameBytes)},
+		"saved-by-a-trial":            {ofSeveral(saved | filled), ofSeveral(saved | loaded), ofSeveral(probablySaved)},
+		"only-read-or-doubtful":       {ofSeveral(loaded), ofSeveral(touched)},
 	})
 }
 
@@ -120,7 +121,9 @@ func TestOldSaveRules(t *testing.T) {
 	saving.Spec = &volleyv1.JobSpec{Checkpoint: &volleyv1.Checkpoint{}}
 	one := StampOfTrial(nil)
 	checkRules(t, oldSaveRules, map[string][]sumCase{
-		"own-save-of-one-trial":      {sumOf(continued|fromProject, one, Job{}), sumOf(continued, one, Job{IsOneTrial: true})},
+		"newer-than-the-job":         {sumOf(inherited, reads.Varies, Job{})},
+		"finished-save-of-any-point": {sumOf(resumed|unlabeled, one, Job{})},
+		"own-save-of-one-trial":      {sumOf(continued|unlabeled, one, Job{}), sumOf(resumed, one, Job{}), sumOf(continued|fromProject, one, Job{}), sumOf(continued, one, Job{IsOneTrial: true})},
 		"training-was-continued":     {sumOf(continued, reads.Varies, Job{}), sumOf(continued|fromProject, one, Job{IsOneTrial: true})},
 		"job-that-saves-has-resumed": {sumOf(resumed, reads.Varies, saving)},
 		"parameters-had-an-effect":   {sumOf(resumed, reads.Varies, scored(DifferentScores)), sumOf(consulted, reads.Varies, saving)},

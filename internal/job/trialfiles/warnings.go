@@ -51,8 +51,14 @@ func (c sumCase) has(flags uint32) bool { return c.note.GetUses()&flags != 0 }
 
 func (c sumCase) isOfOneTrial() bool { return c.note.GetEntriesStamp() != reads.Varies }
 
+func (c sumCase) isFinishedSaveOfAnyPoint() bool {
+	isOnlyLoaded := c.has(resumed) && !c.has(continued)
+	return c.isOfOneTrial() && c.has(unlabeled) && isOnlyLoaded
+}
+
 // sharedRules say whether a written path is worth a warning.
 var sharedRules = []rule[sumCase, bool]{
+	{"inherited-with-equal-scores", func(c sumCase) bool { return c.has(inherited) && c.CompareScores() == EqualScores }, true},
 	// Its ranks and attempts share files on purpose.
 	{"one-trial", sumCase.isOfOneTrial, false},
 	// The others have found it there, or have only seen it appear.
@@ -65,6 +71,9 @@ var sharedRules = []rule[sumCase, bool]{
 
 // oldSaveRules say whether a file from before the job is worth a warning.
 var oldSaveRules = []rule[sumCase, bool]{
+	{"newer-than-the-job", func(c sumCase) bool { return c.has(inherited) }, false},
+	// A point that was interrupted goes on and saves again. One that only loads has found a finished training.
+	{"finished-save-of-any-point", sumCase.isFinishedSaveOfAnyPoint, true},
 	// A path for each point, or a multi-node job's own place on a shared disk, is how a program resumes without `checkpoint`.
 	{"own-save-of-one-trial", func(c sumCase) bool { return c.isOfOneTrial() && (!c.IsOneTrial || !c.has(fromProject)) }, false},
 	{"training-was-continued", func(c sumCase) bool { return c.has(continued) }, true},
@@ -88,8 +97,10 @@ func Warnings(job Job, records []*volleyv1.Reads) (warnings []*volleyv1.Finding)
 		mark := note.GetPath()[:1]
 		name := note.GetPath()[1:]
 		switch {
-		case mark == writeMark && decide(sharedRules, c).outcome:
-			shared = append(shared, name)
+		case (mark == writeMark || c.has(inherited)) && decide(sharedRules, c).outcome:
+			if !slices.Contains(shared, name) {
+				shared = append(shared, name)
+			}
 		case mark != startMark || !decide(oldSaveRules, c).outcome:
 		case c.has(fromProject) && job.Spec.GetWorkdir() == "":
 			sent = append(sent, name)
@@ -123,7 +134,7 @@ func warnOfShared(spec *volleyv1.JobSpec, paths []string) *volleyv1.Finding {
 	}
 	message := "several " + noun + " share " + render.FirstNames(paths) + ", so one can load or overwrite what another has written"
 	if spec.GetWorkdir() != "" {
-		return finding.TrialsShareFile.NewWithRemedy(paths[0], message, "give each a path of its own, with its parameters or {index} in it")
+		return finding.TrialsShareFile.NewWithRemedy(paths[0], message, "give each a path of its own, with its parameters in it")
 	}
 	return finding.TrialsShareFile.New(paths[0], message)
 }
@@ -136,7 +147,8 @@ func warnOfOldSaves(sent, inPlace []string) *volleyv1.Finding {
 	}
 	message := "tasks begin with " + render.FirstNames(slices.Concat(sent, inPlace)) + consequence
 	if len(sent) == 0 {
-		return finding.TrialsStartFromSave.NewWithRemedy(inPlace[0], message, "move it away, and give each a path of its own")
+		return finding.TrialsStartFromSave.NewWithRemedy(inPlace[0], message,
+			"unless it is their own, move or delete it, and give each a path of its own, with its parameters in it", finding.KeepRemedy, "true")
 	}
 	return finding.TrialsStartFromSave.New(sent[0], message, "outputs", render.Clean(strings.Join(sent, ", ")))
 }

@@ -8,7 +8,7 @@ var (
 		Name:      "trials-share-file",
 		Severity:  Critical,
 		Meaning:   "Several points of a sweep, or tasks of an array, save to one path outside their own directories. One may be scored with the model of another.",
-		Remedy:    "give each a path of its own, such as a relative one, or one with its parameters or {index} in it",
+		Remedy:    "give each a path of its own, such as a relative one inside its directory, or one with its parameters in it",
 		Separator: ": ",
 	})
 	TrialsStartFromSave = define(topicWritten, &Kind{

@@ -42,10 +42,13 @@ func LanguageOf(spec *volleyv1.JobSpec) Language {
 	return JobFile
 }
 
+// KeepRemedy names a value that marks the remedy of a finding as the one for all languages.
+const KeepRemedy = "keep_remedy"
+
 // InLanguage returns the list with the remedies for that language, where the table has them.
 func InLanguage(language Language, list []*volleyv1.Finding) (translated []*volleyv1.Finding) {
 	for _, f := range list {
-		if remedy := ownRemedy(KindNamed(f.GetKind()), language); remedy != "" {
+		if remedy := ownRemedy(KindNamed(f.GetKind()), language); remedy != "" && Value(f, KeepRemedy) == "" {
 			f = proto.CloneOf(f)
 			f.Remedy = fillRemedy(remedy, f)
 		}

@@ -9,7 +9,9 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"unicode"
@@ -40,7 +42,9 @@ type namedPlaces struct {
 	trial  Trial
 	// ownValues are the values of its parameters that are no numbers.
 	ownValues []string
-	scripts   map[string]bool // by absolute path
+	// ownNumbers are the numbers in all values, without their signs.
+	ownNumbers []float64
+	scripts    map[string]bool // by absolute path
 
 	// words has the names of files and folders in all those texts.
 	words     map[string]bool
@@ -53,6 +57,7 @@ func newNamedPlaces(job *Recorder, trial Trial) *namedPlaces {
 		if text := filepath.Base(value.String()); strings.ContainsFunc(text, unicode.IsLetter) {
 			p.ownValues = append(p.ownValues, strings.ToLower(strings.TrimSuffix(text, filepath.Ext(text))))
 		}
+		p.ownNumbers = append(p.ownNumbers, listNumbers(filepath.Base(value.String()))...)
 	}
 	return p
 }
@@ -113,7 +118,9 @@ func (p *namedPlaces) listPlaces() (places []string) {
 	}
 	for _, text := range texts {
 		for word := range strings.FieldsFuncSeq(expandVariables(text, variables), isOutsidePath) {
-			p.words[filepath.Base(word)] = true
+			if name := filepath.Base(word); filepath.IsAbs(word) || !isNumber(name) { // any script has a 0 or a 1
+				p.words[name] = true
+			}
 			if filepath.IsAbs(word) && filepath.Clean(word) != "/" {
 				places = append(places, word)
 			}
@@ -201,6 +208,44 @@ func (p *namedPlaces) isNamedAfterPoint(name string) bool {
 	return slices.ContainsFunc(p.ownValues, func(value string) bool {
 		return strings.Contains(parts, " "+strings.Join(splitAtPunctuation(value), " ")+" ")
 	})
+}
+
+// lacksParameters reports whether the process has parameters, and a path has the value of none.
+func (p *namedPlaces) lacksParameters(name string) bool {
+	hasParameters := len(p.ownValues)+len(p.ownNumbers) > 0
+	hasNumber := slices.ContainsFunc(listNumbers(name), func(n float64) bool { return slices.Contains(p.ownNumbers, n) })
+	return hasParameters && !hasNumber && !p.isNamedAfterPoint(name)
+}
+
+// revealFolders takes the dot from the hidden folders of a path that the arguments name. The user has chosen those, and no library.
+func (p *namedPlaces) revealFolders(name string) string {
+	if !strings.Contains("/"+name, "/.") || len(p.trial.Command) == 0 {
+		return name
+	}
+	named := strings.FieldsFunc(strings.Join(p.trial.Command[1:], " "), func(r rune) bool { return r == '/' || isOutsidePath(r) })
+	parts := strings.Split(name, "/")
+	for i, part := range parts {
+		if part != ".." && slices.Contains(named, part) {
+			parts[i] = strings.TrimPrefix(part, ".")
+		}
+	}
+	return strings.Join(parts, "/")
+}
+
+var numberRE = regexp.MustCompile(`\d+(\.\d+)?(e[-+]?\d+)?`)
+
+func listNumbers(text string) (numbers []float64) {
+	for _, match := range numberRE.FindAllString(text, -1) {
+		if n, err := strconv.ParseFloat(match, 64); err == nil {
+			numbers = append(numbers, n)
+		}
+	}
+	return numbers
+}
+
+func isNumber(word string) bool {
+	_, err := strconv.ParseFloat(word, 64)
+	return err == nil
 }
 
 func splitAtPunctuation(text string) []string {

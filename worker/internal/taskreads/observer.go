@@ -138,7 +138,7 @@ func (o *Observer) endTrial() {
 		return name == "" || isCopy
 	}
 	var notes []*volleyv1.PathUse
-	o.job.Rights.Try(func() { notes = trial.listNotes(isOwn) })
+	o.job.Rights.Try(func() { notes = trial.listNotes(isOwn, at.isBesideTask) })
 	for _, sum := range o.job.trials.add(notes) {
 		o.job.addNote(sum)
 	}
@@ -261,6 +261,16 @@ func withRealPath(dir string) [2]string {
 
 func (o *Observer) findPlaces() *places {
 	return &places{withRealPath(o.dir), withRealPath(o.monitor.DataDir), withRealPath(o.monitor.CacheDir), withRealPath(sharding.StartDir(o.job.spec))}
+}
+
+// isBesideTask reports whether a path without links is in work/JOB of the worker's data, but not in work/JOB/TASK.
+func (at *places) isBesideTask(abs string) bool {
+	for own := at.task[1]; own != filepath.Dir(own); own = filepath.Dir(own) {
+		if job := filepath.Dir(own); filepath.Dir(job) == filepath.Join(at.data[1], "work") {
+			return provenance.IsWithin(abs, job) && !provenance.IsWithin(abs, own)
+		}
+	}
+	return false
 }
 
 func (o *Observer) readHookLog() bool {

@@ -109,6 +109,12 @@ func (n *trialNotes) contentBefore(w *trialWatch, real string) (_ leftContent, o
 	return left, ok && left.seenAt.Before(w.beganAt)
 }
 
+func (n *trialNotes) hasContents() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.contents) > 0
+}
+
 // wasLeftBefore reports whether a file is as an earlier process has left it, which its time is too coarse to tell.
 func (n *trialNotes) wasLeftBefore(w *trialWatch, real string, info fs.FileInfo) bool {
 	left, ok := n.contentBefore(w, real)

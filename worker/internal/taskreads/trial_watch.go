@@ -54,6 +54,8 @@ type trialWatch struct {
 	// folders are those that Python has made or asked for.
 	folders       map[string]bool
 	isPythonAlone bool
+	// climbed has the paths that the process has spelled with ".." from its directory.
+	climbed map[string]bool
 }
 
 // watchedFile is a path that a process has used. It need not be that of a file.
@@ -71,7 +73,7 @@ func newTrialWatch(job *Recorder, dir string, trial Trial) *trialWatch {
 	}
 	return &trialWatch{
 		job: job, dir: withRealPath(dir), stamp: trialfiles.StampOfTrial(identity), beganAt: time.Now(),
-		places: newNamedPlaces(job, trial), files: map[string]*watchedFile{}, folders: map[string]bool{},
+		places: newNamedPlaces(job, trial), files: map[string]*watchedFile{}, folders: map[string]bool{}, climbed: map[string]bool{},
 	}
 }
 
@@ -86,17 +88,25 @@ func (w *trialWatch) nameOf(abs string) string {
 	return w.job.nameOf(abs)
 }
 
-// roleOf leaves out the folders that the path has in common with the project.
-func (w *trialWatch) roleOf(abs string) trialfiles.Role {
+// shortNameOf leaves out the folders that the path has in common with the project, or with the task's copy.
+func (w *trialWatch) shortNameOf(abs string) string {
 	name := w.nameOf(abs)
+	if w.climbed[abs] {
+		name, _ = filepath.Rel(w.dir[1], abs) // both are absolute
+	}
 	if path.IsAbs(name) {
 		name, _ = filepath.Rel(cmp.Or(sharding.StartDir(w.job.spec), "/"), name) // both are absolute
 	}
+	return name
+}
+
+func (w *trialWatch) roleOf(abs string) trialfiles.Role {
+	name := w.shortNameOf(abs)
 	isWorkers := name == "results.json" || strings.HasPrefix(path.Base(abs), ".")
 	if isWorkers {
 		return trialfiles.Bookkeeping
 	}
-	return trialfiles.RoleOf(name)
+	return trialfiles.RoleOf(w.places.revealFolders(name))
 }
 
 // fileAt returns nil if there is no room for the path, or if it is of no interest.
@@ -118,6 +128,9 @@ func (w *trialWatch) noteRecord(record hookRecord) {
 		return
 	}
 	abs := filepath.Clean(record.name)
+	if strings.HasPrefix(record.name, w.dir[1]+"/../") && len(w.climbed) < maxWatchedFiles {
+		w.climbed[abs] = true
+	}
 	switch record.kind {
 	case recordFound, recordWritten: // the latter includes mkdir
 		if len(w.folders) < maxWatchedFiles {
@@ -185,8 +198,9 @@ func (w *trialWatch) isAsSent(in *volleyv1.Input, size int64, modified time.Time
 }
 
 // listNotes is called with the rights of the task when the process has ended. The notes about saves and models come first.
-// isOwn reports whether a path without links is the task's or the worker's.
-func (w *trialWatch) listNotes(isOwn func(abs string) bool) (notes []*volleyv1.PathUse) {
+// isOwn reports whether a path without links is the task's or the worker's, and isBesideTask whether it is in the job's
+// folder on the worker but outside the task's.
+func (w *trialWatch) listNotes(isOwn, isBesideTask func(abs string) bool) (notes []*volleyv1.PathUse) {
 	w.addChangedFiles(isOwn)
 	w.relateFiles()
 	paths := slices.SortedFunc(maps.Keys(w.files), func(a, b string) int {
@@ -198,18 +212,39 @@ func (w *trialWatch) listNotes(isOwn func(abs string) bool) (notes []*volleyv1.P
 			continue // such as a temporary file, or /dev/null
 		}
 		use := w.completeUse(w.files[abs], real, info)
+		use.LacksParameters = w.places.lacksParameters(w.shortNameOf(abs))
 		if note := trialfiles.StartNote(w.nameOf(abs), w.stamp, use); note != nil && (use.IsInput || !isOwn(real)) {
 			notes = append(notes, note)
 		}
 		// An empty file is a lock or a mark, unless another trial has just truncated it.
 		isMark := info.Size() == 0 && use.Role < trialfiles.Model
-		if isOwn(real) || isMark || trialfiles.WriteNote(real, w.stamp, use) == nil {
+		isShared := !isOwn(real) || (w.climbed[abs] && isBesideTask(real))
+		if !isShared || isMark || trialfiles.WriteNote(real, w.stamp, use) == nil {
 			continue
 		}
 		if use.Changed {
 			use.Rewrite = w.job.trials.compareContent(w, real, info, use.Replaced == 0)
 		}
 		notes = append(notes, trialfiles.WriteNote(real, w.stamp, use))
+	}
+	return append(notes, w.listInherited(isOwn)...)
+}
+
+// listInherited returns notes about the saves of earlier trials that a program which tells nothing names, and has left as they were.
+func (w *trialWatch) listInherited(isOwn func(abs string) bool) (notes []*volleyv1.PathUse) {
+	if w.isPythonAlone || !w.job.trials.hasContents() {
+		return nil
+	}
+	isOfJob := func(info fs.FileInfo) bool { return changeTime(info).After(w.job.beganAt.Add(-fileClockTick)) }
+	for real, isNamed := range w.places.findChanged(nil, isOwn, isOfJob) {
+		left, isLeft := w.job.trials.contentBefore(w, real)
+		if !isNamed || !isLeft || left.trial == w.stamp {
+			continue
+		}
+		_, info := statRegular(real)
+		if info != nil && left.version == versionOf(info) && w.roleOf(real) >= trialfiles.TrainedModel {
+			notes = append(notes, trialfiles.InheritedNote(real, w.stamp))
+		}
 	}
 	return notes
 }
