@@ -39,8 +39,9 @@ func (s SearchSpace) FindTrial(text string) (trial Point, isRepetition, ok bool)
 }
 
 // BeginWith returns a sweep with the start points of a search, then the given trials, and then points that the search
-// draws, none of them twice. written must not be adaptive, and the trials are of its SearchSpace.
-func BeginWith(written *volleyv1.Sweep, trials []Point) (*volleyv1.Sweep, error) {
+// draws, none of them twice. The search must not be adaptive, and the trials are of the SearchSpace of SweepAsWritten.
+func BeginWith(search *volleyv1.Sweep, trials []Point) (*volleyv1.Sweep, error) {
+	written := SweepAsWritten(search)
 	starts := &volleyv1.Table{}
 	for _, p := range written.GetParams() {
 		if p.GetRepeat() == 0 {
@@ -65,6 +66,8 @@ func BeginWith(written *volleyv1.Sweep, trials []Point) (*volleyv1.Sweep, error)
 	}
 	sweep := proto.CloneOf(written)
 	sweep.StartPoints = starts
+	sweep.Wandb = search.GetWandb() // the loader adds these two after it has made a list
+	sweep.ConfigFiles = search.GetConfigFiles()
 	space, err := NewSpace(sweep)
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ package sharding
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -12,10 +13,13 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// HaveSameTemplates reports whether two jobs fill their points into the same command and variables.
+// HaveSameTemplates reports whether two jobs fill their points into the same command, variables and configuration files.
 func HaveSameTemplates(a, b *volleyv1.JobSpec) bool {
 	hasSameCommand := a.GetRun() == b.GetRun() && slices.Equal(a.GetCommand(), b.GetCommand())
-	return hasSameCommand && slices.Equal(appendEnv(nil, IdentityEnv(a)), appendEnv(nil, IdentityEnv(b)))
+	others := func(s *volleyv1.JobSpec) []byte {
+		return appendConfigFiles(appendEnv(nil, IdentityEnv(s)), s.GetSpace().GetSweep().GetConfigFiles())
+	}
+	return hasSameCommand && slices.Equal(others(a), others(b))
 }
 
 // MayRunSameCommand is false if no points can make the commands of two jobs equal, since they begin differently.
@@ -35,15 +39,52 @@ func MayRunSameCommand(a, b *volleyv1.JobSpec) bool {
 	return slices.Equal(x[:n], y[:n])
 }
 
-// trialCommand is what a job fills its points into: its command or script, and its variables.
+// trialCommand is what a job fills its points into: its command or script, its variables, and its configuration files.
 type trialCommand struct {
 	words []*Template
 	run   *Template // nil: it has words
 	env   []trialVariable
+	// setsKey has the keys of configuration files that its points set.
+	setsKey map[configKey]bool
 	// isSpelledOut has the parameters, by alias, whose values tasks learn only from their whole text in these templates.
 	isSpelledOut map[string]bool
 	// options are the names of those that a format such as argparse passes, without dashes.
 	options []string
+}
+
+// configKey is a key of a configuration file, which is also the written name of its parameter.
+type configKey struct{ path, key string }
+
+// sharedSettings are the places that either of two jobs fills with parameters, and where the other may have a constant.
+type sharedSettings struct {
+	// options is as in trialCommand.
+	options []string
+	keys    []configKey
+	// ownValues has what the files have at those keys, if that is known.
+	ownValues map[configKey]string
+}
+
+// newSharedSettings relies on both jobs having the same files, which the caller has to check by other means.
+func newSharedSettings(specs []*volleyv1.JobSpec, commands []*trialCommand) *sharedSettings {
+	s := &sharedSettings{ownValues: map[configKey]string{}}
+	for i, c := range commands {
+		s.options = append(s.options, c.options...)
+		s.keys = slices.AppendSeq(s.keys, maps.Keys(c.setsKey))
+		for _, v := range specs[i].GetProvenance().GetConfigValues() {
+			s.ownValues[configKey{v.GetPath(), v.GetKey()}] = configText(NumberValue(v.GetText()))
+		}
+	}
+	slices.SortFunc(s.keys, func(a, b configKey) int { return cmp.Or(cmp.Compare(a.path, b.path), cmp.Compare(a.key, b.key)) })
+	s.keys = slices.Compact(s.keys)
+	return s
+}
+
+// configText is equal for all spellings of a number, since the library that reads the file makes one of them.
+func configText(v Value) string {
+	if v.isNumber() {
+		v.str = ""
+	}
+	return v.Canonical().String()
 }
 
 type trialVariable struct {
@@ -53,7 +94,7 @@ type trialVariable struct {
 
 // newTrialCommand takes the names of the job's parameters, which are nil if it has none.
 func newTrialCommand(spec *volleyv1.JobSpec, names *paramNameTable) (*trialCommand, error) {
-	c := &trialCommand{isSpelledOut: map[string]bool{}}
+	c := &trialCommand{isSpelledOut: map[string]bool{}, setsKey: map[configKey]bool{}}
 	var all []*Template
 	parse := func(parser func(string) (*Template, error), text string) (*Template, error) {
 		t, err := parser(text)
@@ -84,6 +125,7 @@ func newTrialCommand(spec *volleyv1.JobSpec, names *paramNameTable) (*trialComma
 	slices.SortStableFunc(c.env, func(a, b trialVariable) int { return cmp.Compare(a.name, b.name) })
 	if names != nil {
 		c.noteParameters(all, names)
+		c.noteConfigFiles(spec.GetSpace().GetSweep().GetConfigFiles(), names)
 		c.dropParametersSeenElsewhere(spec)
 	}
 	return c, nil
@@ -107,10 +149,20 @@ func (c *trialCommand) noteParameters(templates []*Template, names *paramNameTab
 	}
 }
 
+func (c *trialCommand) noteConfigFiles(files []*volleyv1.ConfigFile, names *paramNameTable) {
+	for _, file := range files {
+		for p, alias := range names.list {
+			if slices.Contains(file.GetParams(), names.written(p)) {
+				c.setsKey[configKey{file.GetPath(), names.written(p)}] = true
+				c.isSpelledOut[alias] = true
+			}
+		}
+	}
+}
+
 // dropParametersSeenElsewhere is for tasks that get their parameters by name too, or in a further template.
 func (c *trialCommand) dropParametersSeenElsewhere(spec *volleyv1.JobSpec) {
-	sweep := spec.GetSpace().GetSweep()
-	if sweep.GetWandb() != nil || len(sweep.GetConfigFiles()) > 0 || ReadsOfPrograms(spec).GetParams() {
+	if spec.GetSpace().GetSweep().GetWandb() != nil || ReadsOfPrograms(spec).GetParams() {
 		clear(c.isSpelledOut)
 	}
 	others := &volleyv1.JobSpec{Checkpoint: spec.GetCheckpoint(), MultiNode: spec.GetMultiNode()}
@@ -136,10 +188,10 @@ func ReadsOfPrograms(spec *volleyv1.JobSpec) *volleyv1.PlaceUse {
 	return use
 }
 
-// fill returns a text that is equal for two points if their tasks get the same command and variables. The given
+// fill returns a text that is equal for two points if their tasks get the same command, variables and files. The shared
 // options count whatever their order, and whether "=" or a space comes before their value. Placeholders such as {index}
 // stay as they are.
-func (c *trialCommand) fill(p Point, options []string) (string, error) {
+func (c *trialCommand) fill(p Point, shared *sharedSettings) (string, error) {
 	builtin := func(dst []byte, name string) ([]byte, bool) { return append(dst, "\x00{"+name+"}"...), true }
 	var words []string
 	for _, t := range c.words {
@@ -157,7 +209,7 @@ func (c *trialCommand) fill(p Point, options []string) (string, error) {
 		text = append(text, "\x00run"...)
 		words = splitPlainLine(string(line))
 	}
-	words, given := takeOptions(words, options)
+	words, given := takeOptions(words, shared.options)
 	for _, word := range words {
 		text = append(append(text, "\x00w"...), word...)
 	}
@@ -169,6 +221,15 @@ func (c *trialCommand) fill(p Point, options []string) (string, error) {
 		if text, err = v.value.AppendPoint(append(text, "\x00e"+v.name+"="...), p, builtin); err != nil {
 			return "", err
 		}
+	}
+	for _, key := range shared.keys {
+		value, isKnown := shared.ownValues[key]
+		if v, ok := p.Get(key.key); ok && c.setsKey[key] {
+			value = configText(v)
+		} else if !isKnown {
+			value = "\x00as in the file"
+		}
+		text = append(text, "\x00c"+key.path+"\x00"+key.key+"="+value...)
 	}
 	return string(text), nil
 }

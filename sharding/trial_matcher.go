@@ -22,7 +22,7 @@ const maxGuesses = 64
 type TrialMatcher struct {
 	space        *Space
 	now, earlier *trialCommand
-	options      []string
+	shared       *sharedSettings
 	// valuesByText has by parameter those that the sweep lists.
 	valuesByText []map[string]Value
 	// oddValues has by parameter those that are not written into a command as one text.
@@ -45,7 +45,7 @@ func NewTrialMatcher(now *volleyv1.JobSpec, space *Space, earlier *volleyv1.JobS
 	if err != nil {
 		return nil, err
 	}
-	m.options = slices.Concat(m.now.options, m.earlier.options)
+	m.shared = newSharedSettings([]*volleyv1.JobSpec{now, earlier}, []*trialCommand{m.now, m.earlier})
 	for p := range space.names.list {
 		byText, odd := indexValues(space, p)
 		m.valuesByText = append(m.valuesByText, byText)
@@ -60,6 +60,9 @@ func indexValues(s *Space, p int) (byText map[string]Value, odd []Value) {
 	add := func(v Value) {
 		if v.Present() {
 			byText[v.String()] = v
+		}
+		if _, isTaken := byText[configText(v)]; v.Present() && !isTaken {
+			byText[configText(v)] = v
 		}
 		isOdd := !v.Present() || v.kind == KindBool || v.isJSON
 		if isOdd && len(odd) < maxGuesses && !slices.Contains(odd, v) {
@@ -84,7 +87,7 @@ func indexValues(s *Space, p int) (byText map[string]Value, odd []Value) {
 // Match returns the parameters with which the sweep would run what a point of the earlier job ran. They may lie
 // outside of its space.
 func (m *TrialMatcher) Match(earlier Point) (_ Point, ok bool) {
-	ran, err := m.earlier.fill(earlier, m.options)
+	ran, err := m.earlier.fill(earlier, m.shared)
 	if err != nil {
 		return Point{}, false
 	}
@@ -107,7 +110,7 @@ func (m *TrialMatcher) Match(earlier Point) (_ Point, ok bool) {
 		return Point{}, false
 	}
 	for p, v := range point.values {
-		_, isListed := m.valuesByText[p][v.str]
+		isListed := m.valuesByText[p][v.str] == v
 		if v.kind == KindFloat && !isListed && strings.ContainsAny(v.str, "eE") { // a job file's 1e-4 reaches tasks as 0.0001
 			point.values[p] = FloatValue(v.Float())
 		}
@@ -122,7 +125,7 @@ func (m *TrialMatcher) guess(point Point, unknown, toRead []int, ran string, gue
 		if len(toRead) > 0 && !m.readValues(point, toRead, ran) {
 			return false
 		}
-		runs, err := m.now.fill(point, m.options)
+		runs, err := m.now.fill(point, m.shared)
 		return err == nil && runs == ran
 	}
 	p := unknown[0]
@@ -143,7 +146,7 @@ func (m *TrialMatcher) readValues(point Point, params []int, ran string) bool {
 	for _, p := range params {
 		point.values[p] = StringValue(mark + strconv.Itoa(p) + mark)
 	}
-	pattern, err := m.now.fill(point, m.options)
+	pattern, err := m.now.fill(point, m.shared)
 	if err != nil {
 		return false
 	}

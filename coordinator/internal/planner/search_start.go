@@ -134,7 +134,7 @@ func beginSampledSearch(out *plan, now *comparison, trials *earlierTrials) (isFu
 		choices = choices[1:]
 	}
 	for _, starts := range choices {
-		sweep, err := sharding.BeginWith(written, starts)
+		sweep, err := sharding.BeginWith(now.Spec.GetSpace().GetSweep(), starts)
 		if err != nil {
 			return false, err
 		}

@@ -32,12 +32,15 @@ func commandIdentity(spec, now *volleyv1.JobSpec) sharding.ID {
 	return sharding.JobIdentity(rest)
 }
 
-// WithTemplatesOf returns a copy of an earlier spec with the command and variables of a new one, and all its own other fields.
+// WithTemplatesOf returns a copy of an earlier spec with the command, the variables and the swept keys of a new one. It
+// is only for sharding.JobIdentity, and has no points.
 func WithTemplatesOf(earlier, now *volleyv1.JobSpec) *volleyv1.JobSpec {
 	out := inputtree.ShallowCopy(earlier)
 	out.Command = now.GetCommand()
 	out.Run = now.GetRun()
 	out.Env = now.GetEnv()
+	sweep := &volleyv1.Sweep{Wandb: earlier.GetSpace().GetSweep().GetWandb(), ConfigFiles: now.GetSpace().GetSweep().GetConfigFiles()}
+	out.Space = &volleyv1.Space{Kind: &volleyv1.Space_Sweep{Sweep: sweep}}
 	return out
 }
 

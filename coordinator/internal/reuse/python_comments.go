@@ -9,6 +9,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/reads"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // pythonFileState is an input or a watched path.
@@ -31,6 +32,8 @@ func (c fileCase) hasOnlyOtherComments() bool {
 
 // programRules say whether a Python file was a program for the tasks. If it was data, as for a linter, its comments count.
 var programRules = Rules[fileCase, bool]{
+	// It is no Python. Its digest leaves out only values that no task gets.
+	{"configuration-of-sweep", fileCase.isConfigOfSweep, true},
 	// Python has told that it ran the file.
 	{"executed-by-python", func(c fileCase) bool { return c.hasUse(c.Name, reads.Executed) }, true},
 	// No task has opened it.
@@ -39,6 +42,10 @@ var programRules = Rules[fileCase, bool]{
 	{"python-in-image", func(c fileCase) bool { return c.job.Spec.GetContainer() != nil && c.isRunByCommand() }, true},
 	// Some program has read it without running it, or nobody knows.
 	{"python-file-as-data", nil, false},
+}
+
+func (c fileCase) isConfigOfSweep() bool {
+	return slices.ContainsFunc(c.job.Spec.GetSpace().GetSweep().GetConfigFiles(), func(f *volleyv1.ConfigFile) bool { return f.GetPath() == c.Name })
 }
 
 var pythonLauncherRE = lazyregexp.New(`(^|[\s/])(python[\d.]*|torchrun|accelerate|deepspeed)\s`)

@@ -25,7 +25,12 @@ func inImage(list []*Job, command ...string) []*Job {
 
 func commentRows() []row {
 	const run = reads.Read | reads.Executed
+	configured := commenting("a", "a", named, 0, reads.Read)
+	for _, j := range configured {
+		j.Spec.Space = &volleyv1.Space{Kind: &volleyv1.Space_Sweep{Sweep: &volleyv1.Sweep{ConfigFiles: []*volleyv1.ConfigFile{{Path: "train.py"}}}}}
+	}
 	return []row{
+		{"configuration-of-sweep", "+", configured},
 		{"only-comments", "+", commenting("a", "a", named, 0, run)},
 		{"only-comments-in-extra-file", "+", commenting("a", "a", extra, 0, run)},
 		{"input-always-counts", "-", commenting("a", "b", named, 0, run)},

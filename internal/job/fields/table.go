@@ -713,6 +713,12 @@ var table = []message{
 		{"job_file", 6, nobody, incidental, ""},
 		{"starts_at_submit", 6, nobody, incidental, ""},
 		{"by_content", 11, coordinator, 0, "reuse.byContent"},
+		{"config_values", 6, nobody, incidental, ""},
+	}},
+	{"ConfigValue", []row{
+		{"path", 6, nobody, 0, ""},
+		{"key", 6, nobody, 0, ""},
+		{"text", 6, nobody, 0, ""},
 	}},
 	{"VersionPart", []row{
 		{"name", 6, nobody, 0, ""},

@@ -80,11 +80,13 @@ type configLoader struct {
 	spec    *volleyv1.JobSpec
 	root    *node
 	sources []configSource
+	// codeDigests has Input.code_digest by the path of a file.
+	codeDigests map[string][]byte
 }
 
 // addConfigInputs reads the files in sweep.config, and makes them inputs that always count.
 func addConfigInputs(inputs *inputSet, spec *volleyv1.JobSpec, root *node) *configLoader {
-	c := &configLoader{inputs: inputs, spec: spec, root: root}
+	c := &configLoader{inputs: inputs, spec: spec, root: root, codeDigests: map[string][]byte{}}
 	for _, n := range configPaths(root) {
 		switch {
 		case inputs.inPlace:
@@ -160,11 +162,45 @@ func (c *configLoader) completeSpec() {
 				fmt.Sprintf("no parameter is set in %s", clip(source.at.text, 200)), "name a parameter after its key, as in optimizer.lr"))
 		case !slices.ContainsFunc(sweep.ConfigFiles, isSame):
 			sweep.ConfigFiles = append(sweep.ConfigFiles, config)
+			c.describeOwnValues(source, config)
 		}
 	}
 	for _, p := range params {
 		if !isSet[p.written] && !IsPassedToProgram(c.spec, p.alias) {
 			c.reportMissingKey(p)
+		}
+	}
+}
+
+// describeOwnValues records what lets trials outlive a change of the swept keys, or of the file's values for them.
+func (c *configLoader) describeOwnValues(source configSource, config *volleyv1.ConfigFile) {
+	p := c.spec.GetProvenance()
+	if p == nil {
+		return
+	}
+	for _, key := range config.GetParams() {
+		isAbove := func(other string) bool { return strings.HasPrefix(key, other+".") }
+		if text, ok := source.file.OwnValue(key); ok && !slices.ContainsFunc(config.GetParams(), isAbove) {
+			p.ConfigValues = append(p.ConfigValues, &volleyv1.ConfigValue{Path: config.GetPath(), Key: key, Text: text})
+		}
+	}
+	if p.GetByContent() && !mayLackParameters(c.spec.GetSpace().GetSweep()) {
+		c.codeDigests[config.GetPath()] = source.file.DigestWithout(config.GetParams())
+	}
+}
+
+// mayLackParameters reports whether some point may leave a key as the file has it.
+func mayLackParameters(sweep *volleyv1.Sweep) bool {
+	isConditional := func(p *volleyv1.Param) bool { return p.GetWhen() != "" }
+	isAbsent := func(v *volleyv1.Value) bool { return v.GetKind() == nil }
+	return slices.ContainsFunc(sharding.SweepAsWritten(sweep).GetParams(), isConditional) || slices.ContainsFunc(sweep.GetTable().GetCells(), isAbsent)
+}
+
+// setCodeDigests is called when the inputs have been read.
+func (c *configLoader) setCodeDigests(list []*inputItem) {
+	for _, it := range list {
+		if digest := c.codeDigests[it.name]; digest != nil && it.input != nil {
+			it.input.CodeDigest = digest
 		}
 	}
 }

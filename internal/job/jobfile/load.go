@@ -464,6 +464,7 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string, variab
 		}
 	}
 	list = slices.DeleteFunc(list, func(it *inputItem) bool { return it.isLitter && it.input == nil })
+	configs.setCodeDigests(list)
 	if proto.Size(&d.placeUse) > 0 {
 		l.Spec.PlaceUse = &d.placeUse
 	}

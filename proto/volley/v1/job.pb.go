@@ -6131,8 +6131,9 @@ type Input struct {
 	// With `bundle`: a node that has a folder at `external` uses that one,
 	// whatever is in it.
 	PrefersNodeFolder bool `protobuf:"varint,741,opt,name=prefers_node_folder,json=prefersNodeFolder,proto3" json:"prefers_node_folder,omitempty"`
-	// Of a Python file, with Provenance.by_content: a digest of its code without
-	// comments and blank lines. Empty: not known.
+	// With Provenance.by_content. Of a Python file: a digest of its code without
+	// comments and blank lines. Of one in Sweep.config_files: a digest without the
+	// values that every point replaces. Empty: not known.
 	CodeDigest    []byte `protobuf:"bytes,1230,opt,name=code_digest,json=codeDigest,proto3" json:"code_digest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -154,7 +154,11 @@ type Provenance struct {
 	// A result is known by what ran. The trials of a sweep are compared by their
 	// filled-in commands with those of all jobs of the project, a search begins with
 	// those that lie in its space, and Python files are compared without comments.
-	ByContent     bool `protobuf:"varint,1230,opt,name=by_content,json=byContent,proto3" json:"by_content,omitempty"`
+	ByContent bool `protobuf:"varint,1230,opt,name=by_content,json=byContent,proto3" json:"by_content,omitempty"`
+	// What the files of Sweep.config_files have at the keys of its parameters, as far
+	// as that is a plain value. An older program may skip it: it then matches no
+	// trials that have left these keys as they were.
+	ConfigValues  []*ConfigValue `protobuf:"bytes,1231,rep,name=config_values,json=configValues,proto3" json:"config_values,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -378,6 +382,76 @@ func (x *Provenance) GetByContent() bool {
 	return false
 }
 
+func (x *Provenance) GetConfigValues() []*ConfigValue {
+	if x != nil {
+		return x.ConfigValues
+	}
+	return nil
+}
+
+// ConfigValue is what a configuration file has at a key.
+type ConfigValue struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in ConfigFile.
+	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Key  string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	// Without quotes.
+	Text          string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfigValue) Reset() {
+	*x = ConfigValue{}
+	mi := &file_volley_v1_provenance_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfigValue) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfigValue) ProtoMessage() {}
+
+func (x *ConfigValue) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_provenance_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfigValue.ProtoReflect.Descriptor instead.
+func (*ConfigValue) Descriptor() ([]byte, []int) {
+	return file_volley_v1_provenance_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ConfigValue) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *ConfigValue) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *ConfigValue) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 // VersionPart is something that a Python function uses.
 type VersionPart struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -391,7 +465,7 @@ type VersionPart struct {
 
 func (x *VersionPart) Reset() {
 	*x = VersionPart{}
-	mi := &file_volley_v1_provenance_proto_msgTypes[1]
+	mi := &file_volley_v1_provenance_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -403,7 +477,7 @@ func (x *VersionPart) String() string {
 func (*VersionPart) ProtoMessage() {}
 
 func (x *VersionPart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_provenance_proto_msgTypes[1]
+	mi := &file_volley_v1_provenance_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -416,7 +490,7 @@ func (x *VersionPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionPart.ProtoReflect.Descriptor instead.
 func (*VersionPart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_provenance_proto_rawDescGZIP(), []int{1}
+	return file_volley_v1_provenance_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *VersionPart) GetName() string {
@@ -472,7 +546,7 @@ type WatchedPath struct {
 
 func (x *WatchedPath) Reset() {
 	*x = WatchedPath{}
-	mi := &file_volley_v1_provenance_proto_msgTypes[2]
+	mi := &file_volley_v1_provenance_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -484,7 +558,7 @@ func (x *WatchedPath) String() string {
 func (*WatchedPath) ProtoMessage() {}
 
 func (x *WatchedPath) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_provenance_proto_msgTypes[2]
+	mi := &file_volley_v1_provenance_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -497,7 +571,7 @@ func (x *WatchedPath) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchedPath.ProtoReflect.Descriptor instead.
 func (*WatchedPath) Descriptor() ([]byte, []int) {
-	return file_volley_v1_provenance_proto_rawDescGZIP(), []int{2}
+	return file_volley_v1_provenance_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *WatchedPath) GetPath() string {
@@ -605,7 +679,7 @@ type Upstream struct {
 
 func (x *Upstream) Reset() {
 	*x = Upstream{}
-	mi := &file_volley_v1_provenance_proto_msgTypes[3]
+	mi := &file_volley_v1_provenance_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -617,7 +691,7 @@ func (x *Upstream) String() string {
 func (*Upstream) ProtoMessage() {}
 
 func (x *Upstream) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_provenance_proto_msgTypes[3]
+	mi := &file_volley_v1_provenance_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -630,7 +704,7 @@ func (x *Upstream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upstream.ProtoReflect.Descriptor instead.
 func (*Upstream) Descriptor() ([]byte, []int) {
-	return file_volley_v1_provenance_proto_rawDescGZIP(), []int{3}
+	return file_volley_v1_provenance_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Upstream) GetDigest() []byte {
@@ -664,7 +738,7 @@ type NamedJob struct {
 
 func (x *NamedJob) Reset() {
 	*x = NamedJob{}
-	mi := &file_volley_v1_provenance_proto_msgTypes[4]
+	mi := &file_volley_v1_provenance_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -676,7 +750,7 @@ func (x *NamedJob) String() string {
 func (*NamedJob) ProtoMessage() {}
 
 func (x *NamedJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_provenance_proto_msgTypes[4]
+	mi := &file_volley_v1_provenance_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -689,7 +763,7 @@ func (x *NamedJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedJob.ProtoReflect.Descriptor instead.
 func (*NamedJob) Descriptor() ([]byte, []int) {
-	return file_volley_v1_provenance_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_provenance_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *NamedJob) GetName() string {
@@ -731,7 +805,7 @@ var File_volley_v1_provenance_proto protoreflect.FileDescriptor
 
 const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\n" +
-	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/reads.proto\"\x82\t\n" +
+	"\x1avolley/v1/provenance.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x19volley/v1/node_fact.proto\x1a\x15volley/v1/reads.proto\"\xc0\t\n" +
 	"\n" +
 	"Provenance\x12\x1e\n" +
 	"\aproject\x18\x01 \x03(\tB\x04\x80\xd3\x18\bR\aproject\x12\x1c\n" +
@@ -767,7 +841,12 @@ const file_volley_v1_provenance_proto_rawDesc = "" +
 	"\bjob_file\x18\x88\t \x01(\tR\ajobFile\x12)\n" +
 	"\x10starts_at_submit\x18\x89\t \x01(\bR\x0estartsAtSubmit\x12$\n" +
 	"\n" +
-	"by_content\x18\xce\t \x01(\bB\x04\x80\xd3\x18\vR\tbyContent\"9\n" +
+	"by_content\x18\xce\t \x01(\bB\x04\x80\xd3\x18\vR\tbyContent\x12<\n" +
+	"\rconfig_values\x18\xcf\t \x03(\v2\x16.volley.v1.ConfigValueR\fconfigValues\"G\n" +
+	"\vConfigValue\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\"9\n" +
 	"\vVersionPart\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\"\xe8\x03\n" +
@@ -820,29 +899,31 @@ func file_volley_v1_provenance_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_provenance_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_volley_v1_provenance_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_volley_v1_provenance_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_volley_v1_provenance_proto_goTypes = []any{
 	(JobCaller)(0),       // 0: volley.v1.JobCaller
 	(*Provenance)(nil),   // 1: volley.v1.Provenance
-	(*VersionPart)(nil),  // 2: volley.v1.VersionPart
-	(*WatchedPath)(nil),  // 3: volley.v1.WatchedPath
-	(*Upstream)(nil),     // 4: volley.v1.Upstream
-	(*NamedJob)(nil),     // 5: volley.v1.NamedJob
-	(*ReadTracking)(nil), // 6: volley.v1.ReadTracking
-	(*NodeCheck)(nil),    // 7: volley.v1.NodeCheck
+	(*ConfigValue)(nil),  // 2: volley.v1.ConfigValue
+	(*VersionPart)(nil),  // 3: volley.v1.VersionPart
+	(*WatchedPath)(nil),  // 4: volley.v1.WatchedPath
+	(*Upstream)(nil),     // 5: volley.v1.Upstream
+	(*NamedJob)(nil),     // 6: volley.v1.NamedJob
+	(*ReadTracking)(nil), // 7: volley.v1.ReadTracking
+	(*NodeCheck)(nil),    // 8: volley.v1.NodeCheck
 }
 var file_volley_v1_provenance_proto_depIdxs = []int32{
-	3, // 0: volley.v1.Provenance.watched:type_name -> volley.v1.WatchedPath
-	4, // 1: volley.v1.Provenance.upstream:type_name -> volley.v1.Upstream
-	6, // 2: volley.v1.Provenance.tracking:type_name -> volley.v1.ReadTracking
-	7, // 3: volley.v1.Provenance.node_check:type_name -> volley.v1.NodeCheck
-	2, // 4: volley.v1.Provenance.version_parts:type_name -> volley.v1.VersionPart
+	4, // 0: volley.v1.Provenance.watched:type_name -> volley.v1.WatchedPath
+	5, // 1: volley.v1.Provenance.upstream:type_name -> volley.v1.Upstream
+	7, // 2: volley.v1.Provenance.tracking:type_name -> volley.v1.ReadTracking
+	8, // 3: volley.v1.Provenance.node_check:type_name -> volley.v1.NodeCheck
+	3, // 4: volley.v1.Provenance.version_parts:type_name -> volley.v1.VersionPart
 	0, // 5: volley.v1.Provenance.caller:type_name -> volley.v1.JobCaller
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	2, // 6: volley.v1.Provenance.config_values:type_name -> volley.v1.ConfigValue
+	7, // [7:7] is the sub-list for method output_type
+	7, // [7:7] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_provenance_proto_init() }
@@ -853,14 +934,14 @@ func file_volley_v1_provenance_proto_init() {
 	file_volley_v1_format_proto_init()
 	file_volley_v1_node_fact_proto_init()
 	file_volley_v1_reads_proto_init()
-	file_volley_v1_provenance_proto_msgTypes[2].OneofWrappers = []any{}
+	file_volley_v1_provenance_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_provenance_proto_rawDesc), len(file_volley_v1_provenance_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
