@@ -32,6 +32,8 @@ const (
 	hasPrivateKey
 	readsParams
 	readsJobName
+	// wasReadAsPython says that the PartDigest is known. Only jobs with Provenance.by_content pay for that.
+	wasReadAsPython
 )
 
 const (
@@ -91,8 +93,14 @@ func (f hashedFile) input(name string, byContent bool) *volleyv1.Input {
 
 // hash returns the state of a file, of which info is a recent stat.
 func (d *digestCache) hash(ctx context.Context, abs string, info fs.FileInfo) (hashedFile, error) {
+	return d.hashWithCode(ctx, abs, info, false)
+}
+
+// hashWithCode is hash that, if byContent is set, also tells the code of a Python file from its comments.
+func (d *digestCache) hashWithCode(ctx context.Context, abs string, info fs.FileInfo, byContent bool) (hashedFile, error) {
 	info = d.stats.Renew(abs, info)
-	if facts, ok := d.facts.Get(abs, statcache.StampOf(info)); ok {
+	isPython := byContent && filepath.Ext(abs) == ".py" && info.Size() <= maxCodeBytes
+	if facts, ok := d.facts.Get(abs, statcache.StampOf(info)); ok && (!isPython || facts.Flags&wasReadAsPython != 0) {
 		return newHashedFile(info, facts), nil
 	}
 	readAt := time.Now()
@@ -105,7 +113,7 @@ func (d *digestCache) hash(ctx context.Context, abs string, info fs.FileInfo) (h
 		return hashedFile{}, err
 	}
 	hasWriter := filewriters.Exist(f)
-	facts, err := d.scan(ctx, f, info.Size(), filepath.Ext(abs) == ".py")
+	facts, err := d.scan(ctx, f, info.Size(), isPython)
 	if err != nil {
 		return hashedFile{}, err
 	}
@@ -124,7 +132,7 @@ func (d *digestCache) scan(ctx context.Context, f io.Reader, size int64, isPytho
 	var place sharding.PlaceScanner
 	readers := []io.Writer{hash, &place}
 	var python bytes.Buffer
-	if isPython && size <= maxCodeBytes {
+	if isPython {
 		readers = append(readers, &python)
 	}
 	n, err := io.CopyBuffer(io.MultiWriter(readers...), contextReader{ctx, io.LimitReader(f, size+1)}, d.buffer)
@@ -149,7 +157,8 @@ func (d *digestCache) scan(ctx context.Context, f io.Reader, size int64, isPytho
 	if use.GetJobName() {
 		facts.Flags |= readsJobName
 	}
-	if isPython && size <= maxCodeBytes {
+	if isPython {
+		facts.Flags |= wasReadAsPython
 		facts.PartDigest = pycode.Digest(python.Bytes())
 	}
 	if size <= maxKeyBytes && bytes.Contains(d.buffer[:size], []byte("PRIVATE KEY-----")) {
@@ -163,7 +172,7 @@ var docExtensions = []string{".md", ".rst"}
 
 // addPlaceUse notes whether the file with that name reads its task's index or parameters, or the job's size or name.
 func (f hashedFile) addPlaceUse(name string, use *volleyv1.PlaceUse) {
-	if f.flags&^hasPrivateKey == 0 || slices.Contains(docExtensions, strings.ToLower(filepath.Ext(name))) {
+	if f.flags&(readsIndex|readsSize|readsParams|readsJobName) == 0 || slices.Contains(docExtensions, strings.ToLower(filepath.Ext(name))) {
 		return
 	}
 	use.Index = use.GetIndex() || f.flags&readsIndex != 0

@@ -36,7 +36,11 @@ func (d *digester) digest(ctx context.Context, it *inputItem) error {
 		it.input = in
 		return err
 	}
-	file, err := project.Remember(d.o.Cache, "digest of "+it.name, it.abs, func() (hashedFile, error) { return d.hashFile(ctx, it) })
+	fact := "digest of "
+	if d.byContent {
+		fact = "digest and code of "
+	}
+	file, err := project.Remember(d.o.Cache, fact+it.name, it.abs, func() (hashedFile, error) { return d.hashFile(ctx, it) })
 	if err != nil {
 		return err
 	}
@@ -56,7 +60,7 @@ func (d *digester) hashFile(ctx context.Context, it *inputItem) (hashedFile, err
 		return hashedFile{}, err
 	}
 	if info.Size() <= d.o.FileBytes {
-		return d.cache.hash(ctx, it.abs, info)
+		return d.cache.hashWithCode(ctx, it.abs, info, d.byContent)
 	}
 	info = d.cache.stats.Renew(it.abs, info)
 	f, err := os.Open(it.abs) // tasks will have to

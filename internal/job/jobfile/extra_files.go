@@ -237,7 +237,7 @@ func (f *extraFinder) add(ctx context.Context, file *extraFile, why string) {
 
 // readInput returns extraFile.input. What the file says of VOLLEY_INDEX is left out: it is most likely another job's.
 func (f *extraFinder) readInput(ctx context.Context, file *extraFile) *volleyv1.Input {
-	hashed, err := f.digests.hash(ctx, file.abs, file.info)
+	hashed, err := f.digests.hashWithCode(ctx, file.abs, file.info, f.spec.GetProvenance().GetByContent())
 	if err != nil || hashed.flags&hasPrivateKey != 0 {
 		return nil
 	}
