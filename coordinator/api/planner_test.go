@@ -165,6 +165,10 @@ func TestReuseAgainstOracle(t *testing.T) {
 			got.Reasons, got.PreviousJobId, got.RunReasons, got.KnowsProvenance = nil, "", nil, false
 			got.HasEdits = false
 			got.ChangedPaths = nil
+			if repeated := got.GetRepeated().GetCount(); repeated > got.GetTotal()-got.GetReused() {
+				rt.Fatalf("%d tasks are repeated, but fewer run: %v", repeated, got)
+			}
+			got.Repeated = nil
 			if !proto.Equal(got, want) {
 				rt.Fatalf("plan is %v, want %v", got, want)
 			}

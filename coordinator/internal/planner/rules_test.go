@@ -101,6 +101,7 @@ func TestRules(t *testing.T) {
 		{decision{"other-function-or-version", false}, decide(otherNameRules, otherNameCase{&volleyv1.JobSpec{Provenance: &volleyv1.Provenance{Version: "2"}}, aLine, nil})},
 		{decision{"program-reads-job-name", false}, decide(otherNameRules, otherNameCase{in("/a", "echo $VOLLEY_JOB_NAME"), aLine, nil})},
 		{decision{"job-that-runs-each-time", false}, decide(otherNameRules, otherNameCase{aLine, &volleyv1.JobSpec{WantsNewLook: true, Provenance: aLine.GetProvenance()}, nil})},
+		{decision{"other-outputs", false}, decide(otherNameRules, otherNameCase{&volleyv1.JobSpec{Outputs: &volleyv1.Outputs{Files: []string{"a"}}}, aLine, nil})},
 		{decision{"other-secrets", false}, decide(otherNameRules, otherNameCase{withSecret("DB", "real"), withSecret("DB", "test"), nil})},
 		{decision{"may-have-trials", true}, decide(otherNameRules, otherNameCase{withSecret("DB", "real"), withSecret("DB", "real"), nil})},
 		{decision{"may-have-trials", true}, decide(otherNameRules, otherNameCase{in("/a", "echo $VOLLEY_JOB_ID"), aLine, nil})},

@@ -59,6 +59,10 @@ var otherNameRules = reuse.Rules[otherNameCase, bool]{
 	{Name: "program-reads-job-name", When: func(c otherNameCase) bool { return sharding.ReadsOfPrograms(c.now).GetJobName() }, Then: false},
 	// With `reuse: false`, its user has said that no result stands in for a run.
 	{Name: "job-that-runs-each-time", When: func(c otherNameCase) bool { return c.earlier.GetWantsNewLook() }, Then: false},
+	// Its results would bring files that the new job has not asked for.
+	{Name: "other-outputs", When: func(c otherNameCase) bool {
+		return !slices.Equal(c.now.GetOutputs().GetFiles(), c.earlier.GetOutputs().GetFiles())
+	}, Then: false},
 	// A new value for the same job is a renewed key. Two jobs may be for a test database and the real one.
 	{Name: "other-secrets", When: otherNameCase.hasOtherSecrets, Then: false},
 	// Its points tell.
