@@ -24,15 +24,16 @@ import (
 const maxReasonRows = 40
 
 // withRepeatedWork adds a second line to that of a plan if the job does finished work again.
-func withRepeatedWork(line string, plan *launch.Plan, spec *volleyv1.JobSpec) string {
-	if text := repeatedWorkText(plan, spec); text != "" {
+func withRepeatedWork(r *runner, line string, plan *launch.Plan) string {
+	getsOwnAdvice := r.script != nil && plan.Changed > 0 && plan.Details.GetHasEdits() // see script.Link.SendPlan
+	if text := repeatedWorkText(plan, r.job.Spec, !getsOwnAdvice); text != "" {
 		return line + "\n" + text
 	}
 	return line
 }
 
 // repeatedWorkText is "repeats 11 finished points that took 3h10m; --accept keeps what is finished", or empty.
-func repeatedWorkText(plan *launch.Plan, spec *volleyv1.JobSpec) string {
+func repeatedWorkText(plan *launch.Plan, spec *volleyv1.JobSpec, withAdvice bool) string {
 	work := plan.Details.GetRepeated()
 	if work == nil {
 		return ""
@@ -42,7 +43,7 @@ func repeatedWorkText(plan *launch.Plan, spec *volleyv1.JobSpec) string {
 		noun = "record"
 	}
 	text := fmt.Sprintf("repeats %s that took %s", render.Plural(work.GetCount(), "finished "+noun), render.Duration(time.Duration(work.GetTaskMs())*time.Millisecond))
-	if work.GetCanAccept() {
+	if withAdvice && work.GetCanAccept() {
 		text += "; " + spelling.For(spec).Option(spelling.Accept) + " keeps what is finished"
 	}
 	return text

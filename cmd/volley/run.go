@@ -577,7 +577,7 @@ func (r *runner) printPlan(ctx context.Context, plan *launch.Plan) error {
 	if p.GetDeferred() != nil {
 		line = sizeText(l.Spec, l.Size)
 	}
-	r.printPlanLine(withRepeatedWork(line, plan, l.Spec), plan, forecast)
+	r.printPlanLine(withRepeatedWork(r, line, plan), plan, forecast)
 	if r.listsDetails() {
 		printCommandsOfLine(ctx, r)
 		printContainer(r.messages, r.style(r.messages), l.Spec)
@@ -607,7 +607,7 @@ func printEnvironment(w io.Writer, env *volleyv1.Environment) {
 // printFlowPlan says how much is done, and for a dry run what becomes of each step and which files it gets.
 func (r *runner) printFlowPlan(plan *launch.Plan, forecast launch.Forecast) error {
 	p := plan.Details
-	r.printPlanLine(withRepeatedWork(flowPlanText(p), plan, r.job.Spec), plan, forecast)
+	r.printPlanLine(withRepeatedWork(r, flowPlanText(p), plan), plan, forecast)
 	if !r.listsDetails() {
 		printFlowReasons(r.messages, p)
 		return nil

@@ -174,7 +174,7 @@ func previewJobs(ctx context.Context, a *app, l *launch.Launch) map[*submit.Job]
 		if err != nil {
 			continue // the submit reports it
 		}
-		if text := repeatedWorkText(plan, j.Spec); text != "" {
+		if text := repeatedWorkText(plan, j.Spec, true); text != "" {
 			fmt.Fprintln(a.err, render.Clean(j.Spec.GetName()), text)
 		}
 		if !mayHaveHints {

@@ -2,6 +2,7 @@
 """What a script is told before work is repeated or dropped, and how it steers that."""
 
 import os
+import re
 import subprocess
 import sys
 from collections.abc import Callable
@@ -16,6 +17,10 @@ import volley
 ADVICE = "  if the finished results are still right, keep_done=True keeps them for one run, and accept=True for good\n"
 
 Capture = pytest.CaptureFixture[str]
+
+
+def without_time(plan: str) -> str:
+    return re.sub(r" that took \S+", "", plan)
 
 
 def define(source: str, name: str) -> Any:
@@ -52,7 +57,10 @@ def test_map_is_silent_until_it_repeats_work(capsys: Capture) -> None:
     list(volley.map(make_stamper(2), [1, 2, 3]))
     assert capsys.readouterr() == ("", "")
     results = volley.map(make_stamper(3), [1, 2, 3])
-    assert capsys.readouterr() == ("", f"stamp: 3 records: 3 changed; the global FACTOR changed since job 2\n{ADVICE}")
+    printed = capsys.readouterr()
+    assert printed.out == ""
+    counts = "stamp: 3 records: 3 changed; the global FACTOR changed since job 2\n"
+    assert without_time(printed.err) == f"{counts}  repeats 3 finished records\n{ADVICE}"
     assert [value for value, _ in results] == [3, 6, 9]
 
 
@@ -137,7 +145,8 @@ def test_job_file_is_steered_in_the_same_way(capsys: Capture) -> None:
     volley.run({"name": "greet", "run": "echo hello"})
     edited = {"name": "greet", "run": "echo hello again"}
     assert volley.run(edited, dry_run=True).changed == 1
-    assert capsys.readouterr().err == f"greet: 1 task: 1 changed; the command changed since job 1\n{ADVICE}"
+    counts = "greet: 1 task: 1 changed; the command changed since job 1\n"
+    assert without_time(capsys.readouterr().err) == f"{counts}  repeats 1 finished task\n{ADVICE}"
     job = volley.run(edited, accept=True)
     assert job.progress.reused == 1
     assert job.summary.startswith("1 task: 1 done before; accepted: the command changed")

@@ -156,7 +156,7 @@ func (p *namedPlaces) readScript(abs string) string {
 	if err != nil {
 		return ""
 	}
-	defer f.Close() //nolint:errcheck // only read
+	defer f.Close() // only read
 	text, _ := io.ReadAll(io.NewSectionReader(f, 0, maxScriptBytes))
 	return string(text)
 }
@@ -189,7 +189,7 @@ func (p *namedPlaces) listEntries(dir string) []fs.DirEntry {
 	if err != nil {
 		return nil
 	}
-	defer f.Close() //nolint:errcheck // only read
+	defer f.Close() // only read
 	entries, _ := f.ReadDir(maxEntriesOfPlace + 1)
 	if len(entries) > maxEntriesOfPlace {
 		entries = nil

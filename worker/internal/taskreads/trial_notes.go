@@ -128,7 +128,7 @@ func (n *trialNotes) compareContent(w *trialWatch, real string, info fs.FileInfo
 	if err != nil {
 		return trialfiles.NotCompared
 	}
-	defer f.Close() //nolint:errcheck // only read
+	defer f.Close() // only read
 	before, isKnown := n.contentBefore(w, real)
 	now := sampleContent(f, info.Size())
 	now.trial = w.stamp
