@@ -34,6 +34,8 @@ def compare_losses(project: user_project.Project, args: argparse.Namespace) -> N
     trials = args.trials
     print(f"| problem | `gp`, {trials} trials | `tpe`, {trials} | `GPSampler`, {trials} | `TPESampler`, {2 * trials} |\n|---|---|---|---|---|")
     for name, problem in problems.PROBLEMS.items():
+        if args.problems and not name.startswith(tuple(args.problems)):
+            continue
         columns = []
         for sampler in ("gp", "tpe"):
             searches = (volley_search.search(project, problem, sampler, count=trials, at_once=args.at_once, seed=seed) for seed in range(args.seeds))
@@ -58,6 +60,7 @@ def main() -> None:
     tables = {"losses": compare_losses, "cpu": compare_cpu}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", choices=tables, help="print one of the tables")
+    parser.add_argument("--problems", nargs="+", help="only the losses of those whose names begin with these words")
     parser.add_argument("--trials", type=int, default=50, help="Optuna's TPESampler gets twice as many")
     parser.add_argument("--at-once", type=int, default=4)
     parser.add_argument("--seeds", type=int, default=20)
