@@ -373,7 +373,13 @@ func (c *trio) admit(n *node, empty bool) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), hang)
 	defer cancel()
-	c.onLeader(func(l *node) error { return l.j.Join(ctx, n.id, n.line.Addr().String(), empty) })
+	c.onLeader(func(l *node) error {
+		err := l.j.Join(ctx, n.id, n.line.Addr().String(), empty)
+		if errors.Is(err, journal.ErrUnsafe) && ctx.Err() == nil {
+			return journal.ErrNotLeader // on a busy machine, the leader has not heard of the third for a moment: again
+		}
+		return err
+	})
 	n.until("admitted", func() bool { return n.j.Admission() == journal.Admitted })
 }
 
