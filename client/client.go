@@ -878,7 +878,7 @@ func (c *Client) UsedInPlace(ctx context.Context, spec *volleyv1.JobSpec) (paths
 func (c *Client) EarlierReads(ctx context.Context, spec *volleyv1.JobSpec) (*volleyv1.PlanJobResponse, error) {
 	project := &volleyv1.Provenance{Project: spec.GetProvenance().GetProject(), WatchedAt: spec.GetProvenance().GetWatchedAt()}
 	brief := &volleyv1.JobSpec{Name: spec.GetName(), SubmitDir: spec.GetSubmitDir(), Provenance: project}
-	if p := spec.GetProvenance(); spec.GetSpace().GetSweep() != nil && (p.GetByContent() || p.GetAccept()) {
+	if spec.GetSpace().GetSweep() != nil && spec.GetProvenance().GetByContent() {
 		brief.Command = spec.GetCommand() // it may take trials from jobs of other names
 		brief.Run = spec.GetRun()
 	}

@@ -43,7 +43,10 @@ func repeatedWorkText(plan *launch.Plan, spec *volleyv1.JobSpec, withAdvice bool
 		noun = "record"
 	}
 	text := fmt.Sprintf("repeats %s that took %s", render.Plural(work.GetCount(), "finished "+noun), render.Duration(time.Duration(work.GetTaskMs())*time.Millisecond))
-	if withAdvice && work.GetCanAccept() {
+	switch {
+	case work.GetNeedsByContent():
+		text += "; " + spelling.For(spec).Option(spelling.ByContent) + " keeps what is finished"
+	case withAdvice && work.GetCanAccept():
 		text += "; " + spelling.For(spec).Option(spelling.Accept) + " keeps what is finished"
 	}
 	return text

@@ -24,16 +24,16 @@
 //
 // # Trials
 //
-// With Provenance.by_content or accept, a sweep also compares the jobs that have run one of its commands under another name
-// or from other templates (findJobsWithSharedTrials in shared_trials.go). Their trials are translated into points of the new
+// With Provenance.by_content, a sweep also compares the jobs that have run one of its commands under another name or from other
+// templates (findJobsWithSharedTrials in shared_trials.go). With accept alone, it does so within its name. Their trials are translated into points of the new
 // job, and all that follows matches points as for any job. A job that shares no trial stays another program, so that what it
 // has overwritten is noticed. Nothing about trials is stored, so the results of all releases are found.
 //
-// A search begins with the trials in its space (beginSearch in search_start.go). An adaptive one gets them as drawn points.
+// With by_content, a search begins with the trials in its space (beginSearch in search_start.go). An adaptive one gets them as drawn points.
 // Workers compute the points of the others, so the plan replaces their sweep by one with start points, and keeps the user's in
 // Sweep.as_written.
 //
-// A preview says what finished work the job repeats (findRepeatedWork in repeated_work.go). For that it may plan a sweep twice.
+// A preview says what finished work the job repeats (findRepeatedWork in repeated_work.go). For that it may plan a sweep again.
 //
 // # Maps
 //

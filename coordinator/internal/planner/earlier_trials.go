@@ -48,7 +48,7 @@ func isOwnSearch(now *comparison, e *earlierWork) bool {
 // ownSearchFirst leaves out the work from before the job's last run with --fresh. It puts the job's own search first, so
 // that this keeps its trials whatever has run since. Otherwise the newest stay first.
 func ownSearchFirst(now *comparison, before []*earlierWork) []*earlierWork {
-	if !knowsTrialsByCommand(now.Spec) {
+	if !now.Spec.GetProvenance().GetByContent() {
 		return before // released jobs keep their order
 	}
 	var freshRun uint64
@@ -85,11 +85,11 @@ func chooseEarlierTrials(ctx context.Context, pl *Planner, now *comparison, befo
 	room := int(min(written.GetPoints(), sharding.MaxStartPoints)) - t.starts
 	candidates := listCandidateTrials(ctx, pl, now, before, search, has)
 	t.found = len(candidates)
-	if now.use.GetIndex() && (knowsTrialsByCommand(now.Spec) || !sharding.IsAdaptive(now.Spec)) {
+	if now.use.GetIndex() && (now.Spec.GetProvenance().GetByContent() || !sharding.IsAdaptive(now.Spec)) {
 		t.keepAtIndexes(candidates, search, has, room)
 		return t, ctx.Err()
 	}
-	if len(candidates) > room && knowsTrialsByCommand(now.Spec) {
+	if len(candidates) > room && now.Spec.GetProvenance().GetByContent() {
 		if candidates, err = keepBestTrials(ctx, pl, now, candidates, room); err != nil {
 			return nil, err
 		}

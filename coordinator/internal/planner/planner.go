@@ -19,7 +19,6 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/secret"
-	"github.com/volley-batch/volley/internal/job/inputtree"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/stoprule"
 	"github.com/volley-batch/volley/internal/text/finding"
@@ -74,9 +73,9 @@ func New(eng request.Engine, cache *points.Cache, outputs *jobresults.OutputStor
 
 // Preview says what a submit of a job would reuse, and why the rest would run.
 func (pl *Planner) Preview(ctx context.Context, p *points.Points, keepDone bool) (*volleyv1.PlanJobResponse, error) {
-	written := inputtree.ShallowCopy(p.Spec)
-	if p.Space() != nil { // a sweep may be planned twice
-		written.Provenance = proto.CloneOf(p.Spec.GetProvenance())
+	written := p.Spec
+	if p.Space() != nil { // a sweep may be planned again
+		written = copyForPlan(p.Spec)
 	}
 	out, err := pl.planReuse(ctx, p, nil, keepDone, false)
 	if err != nil {

@@ -7,71 +7,108 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/points"
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/job/inputtree"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
-// findRepeatedWork returns PlanJobResponse.repeated, which may be nil. written is the spec before the plan completed it,
-// and may be changed.
+// findRepeatedWork returns PlanJobResponse.repeated, which may be nil. written is the spec before the plan completed it.
 func findRepeatedWork(ctx context.Context, pl *Planner, written *volleyv1.JobSpec, out *plan) (*volleyv1.RepeatedWork, error) {
 	r := out.response
 	if r.GetSameWork() || (r.GetReused() == r.GetTotal() && r.GetRecords().GetChanged() == 0) {
 		return nil, nil //nolint:nilnil // documented
 	}
 	p := written.GetProvenance()
-	mayAccept := p != nil && !p.GetAccept() && !out.awaitsDependency
-	if mayAccept && written.GetSpace().GetSweep() != nil {
-		if kept, err := findWorkThatAcceptKeeps(ctx, pl, written, out); kept != nil || err != nil {
+	mayKeepMore := p != nil && !out.awaitsDependency
+	isSweep := written.GetSpace().GetSweep() != nil
+	if mayKeepMore && isSweep {
+		if kept, err := findTrialsToKeep(ctx, pl, written, out); kept != nil || err != nil {
 			return kept, err
 		}
-		mayAccept = false
 	}
 	work, err := estimateChangedWork(ctx, pl.engine, out)
-	if work != nil {
-		work.CanAccept = mayAccept && r.GetHasEdits()
+	if work != nil && mayKeepMore && !isSweep {
+		work.CanAccept = !p.GetAccept() && r.GetHasEdits()
 	}
 	return work, err
 }
 
-// findWorkThatAcceptKeeps plans a sweep again with --accept. Nothing else tells what a search or a renamed job repeats.
-func findWorkThatAcceptKeeps(ctx context.Context, pl *Planner, spec *volleyv1.JobSpec, out *plan) (*volleyv1.RepeatedWork, error) {
+// findTrialsToKeep plans a sweep again with accept, or else with by_content. Nothing else tells what a search or a renamed
+// job repeats.
+func findTrialsToKeep(ctx context.Context, pl *Planner, written *volleyv1.JobSpec, out *plan) (*volleyv1.RepeatedWork, error) {
+	p := written.GetProvenance()
+	accepting, byContent := copyForPlan(written), copyForPlan(written)
+	accepting.Provenance.Accept = true
+	byContent.Provenance.ByContent = true
+
 	hasEdits := out.response.GetHasEdits() || out.response.GetChanged() > 0
-	if !hasEdits && !mayGainTrials(ctx, pl, spec, out) {
+	if !p.GetAccept() && (hasEdits || (!p.GetByContent() && hasTrialSources(ctx, pl, accepting))) {
+		kept, err := findFurtherReuse(ctx, pl, accepting, out)
+		if kept != nil {
+			kept.CanAccept = true
+		}
+		if kept != nil || err != nil {
+			return kept, err
+		}
+	}
+	if p.GetByContent() || isReseededSearch(written, out.earlier) {
 		return nil, ctx.Err()
 	}
-	spec.Provenance.Accept = true
+	followsEarlierJob := len(out.earlier) > 0 && sharding.IsSearch(written.GetSpace().GetSweep())
+	if !followsEarlierJob && !hasTrialSources(ctx, pl, byContent) {
+		return nil, ctx.Err()
+	}
+	kept, err := findFurtherReuse(ctx, pl, byContent, out)
+	if kept != nil {
+		kept.NeedsByContent = true
+	}
+	return kept, err
+}
+
+// copyForPlan returns a spec that a plan may complete without changing the original.
+func copyForPlan(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
+	own := inputtree.ShallowCopy(spec)
+	own.Provenance = proto.CloneOf(spec.GetProvenance())
+	return own
+}
+
+func hasTrialSources(ctx context.Context, pl *Planner, spec *volleyv1.JobSpec) bool {
+	sources, _ := listTrialSources(ctx, pl, spec) // the plan meets the same error
+	return len(sources) > 0
+}
+
+// isReseededSearch reports whether a search has a seed that none of the earlier ones had. Its user wants other points.
+func isReseededSearch(spec *volleyv1.JobSpec, earlier []*earlierJob) bool {
+	mayBeEdited := func(j *earlierJob) bool {
+		return !sharding.IsSearch(writtenSweepOf(j.Spec)) || adoptionCase{spec, j.Spec}.hasSameSeed()
+	}
+	return sharding.IsSearch(writtenSweepOf(spec)) && len(earlier) > 0 && !slices.ContainsFunc(earlier, mayBeEdited)
+}
+
+// findFurtherReuse returns the work that spec reuses beyond the plan out, or nil.
+func findFurtherReuse(ctx context.Context, pl *Planner, spec *volleyv1.JobSpec, out *plan) (*volleyv1.RepeatedWork, error) {
 	p, err := points.New(spec)
 	if err != nil {
 		return nil, err
 	}
 	defer p.Close()
-	accepted, err := pl.planReuse(ctx, p, nil, false, false)
-	if err != nil || accepted.response.GetReused() <= out.response.GetReused() {
+	other, err := pl.planReuse(ctx, p, nil, false, false)
+	if err != nil || other.response.GetReused() <= out.response.GetReused() {
 		return nil, err
 	}
-	more, err := timeOfReusedTasks(ctx, pl.engine, accepted)
+	more, err := timeOfReusedTasks(ctx, pl.engine, other)
 	if err != nil {
 		return nil, err
 	}
 	anyway, err := timeOfReusedTasks(ctx, pl.engine, out)
-	count := accepted.response.GetReused() - out.response.GetReused()
-	return &volleyv1.RepeatedWork{Count: count, TaskMs: max(0, more-anyway).Milliseconds(), CanAccept: true}, err
-}
-
-// mayGainTrials reports whether --accept would let a sweep look at trials that it does not know yet.
-func mayGainTrials(ctx context.Context, pl *Planner, spec *volleyv1.JobSpec, out *plan) bool {
-	if spec.GetProvenance().GetByContent() {
-		return false
-	}
-	if len(out.earlier) > 0 && sharding.IsSearch(spec.GetSpace().GetSweep()) {
-		return true
-	}
-	sources, _ := listTrialSources(ctx, pl, spec) // the plan meets the same error
-	return len(sources) > 0
+	count := other.response.GetReused() - out.response.GetReused()
+	return &volleyv1.RepeatedWork{Count: count, TaskMs: max(0, more-anyway).Milliseconds()}, err
 }
 
 func timeOfReusedTasks(ctx context.Context, eng request.Engine, p *plan) (sum time.Duration, _ error) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"google.golang.org/protobuf/encoding/prototext"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/internal/jobresults"
 	"github.com/volley-batch/volley/coordinator/internal/points"
@@ -78,6 +79,11 @@ func TestRules(t *testing.T) {
 	withSecret := func(name, value string) *volleyv1.JobSpec {
 		return &volleyv1.JobSpec{Provenance: &volleyv1.Provenance{}, Secrets: []*volleyv1.Secret{{Name: name, Value: value}}}
 	}
+	decideOtherName := func(now, earlier *volleyv1.JobSpec) decision {
+		byContent := &volleyv1.JobSpec{Provenance: &volleyv1.Provenance{ByContent: true}}
+		proto.Merge(byContent, now)
+		return decide(otherNameRules, otherNameCase{byContent, earlier, nil})
+	}
 	unchanged := func(*earlierJob) {}
 	aMap, twin := newTwins(t, unchanged)
 	aMap.Spec.Space = ofMap(daily, "").GetSpace()
@@ -96,15 +102,16 @@ func TestRules(t *testing.T) {
 
 		{decision{"comparable-job", true}, decide(sourceRules, sourceCase{now: aLine, earlier: &volleyv1.JobSpec{Run: "b"}, sharesTrials: true})},
 
-		{decision{"job-without-trials", false}, decide(otherNameRules, otherNameCase{aLine, ofMap(daily, ""), nil})},
-		{decision{"step-or-scheduled-run", false}, decide(otherNameRules, otherNameCase{inSeries(1), aLine, nil})},
-		{decision{"other-function-or-version", false}, decide(otherNameRules, otherNameCase{&volleyv1.JobSpec{Provenance: &volleyv1.Provenance{Version: "2"}}, aLine, nil})},
-		{decision{"program-reads-job-name", false}, decide(otherNameRules, otherNameCase{in("/a", "echo $VOLLEY_JOB_NAME"), aLine, nil})},
-		{decision{"job-that-runs-each-time", false}, decide(otherNameRules, otherNameCase{aLine, &volleyv1.JobSpec{WantsNewLook: true, Provenance: aLine.GetProvenance()}, nil})},
-		{decision{"other-outputs", false}, decide(otherNameRules, otherNameCase{&volleyv1.JobSpec{Outputs: &volleyv1.Outputs{Files: []string{"a"}}}, aLine, nil})},
-		{decision{"other-secrets", false}, decide(otherNameRules, otherNameCase{withSecret("DB", "real"), withSecret("DB", "test"), nil})},
-		{decision{"may-have-trials", true}, decide(otherNameRules, otherNameCase{withSecret("DB", "real"), withSecret("DB", "real"), nil})},
-		{decision{"may-have-trials", true}, decide(otherNameRules, otherNameCase{in("/a", "echo $VOLLEY_JOB_ID"), aLine, nil})},
+		{decision{"known-by-name", false}, decide(otherNameRules, otherNameCase{&volleyv1.JobSpec{Provenance: &volleyv1.Provenance{Accept: true}}, aLine, nil})},
+		{decision{"job-without-trials", false}, decideOtherName(aLine, ofMap(daily, ""))},
+		{decision{"step-or-scheduled-run", false}, decideOtherName(inSeries(1), aLine)},
+		{decision{"other-function-or-version", false}, decideOtherName(&volleyv1.JobSpec{Provenance: &volleyv1.Provenance{Version: "2"}}, aLine)},
+		{decision{"program-reads-job-name", false}, decideOtherName(in("/a", "echo $VOLLEY_JOB_NAME"), aLine)},
+		{decision{"job-that-runs-each-time", false}, decideOtherName(aLine, &volleyv1.JobSpec{WantsNewLook: true, Provenance: aLine.GetProvenance()})},
+		{decision{"other-outputs", false}, decideOtherName(&volleyv1.JobSpec{Outputs: &volleyv1.Outputs{Files: []string{"a"}}}, aLine)},
+		{decision{"other-secrets", false}, decideOtherName(withSecret("DB", "real"), withSecret("DB", "test"))},
+		{decision{"may-have-trials", true}, decideOtherName(withSecret("DB", "real"), withSecret("DB", "real"))},
+		{decision{"may-have-trials", true}, decideOtherName(in("/a", "echo $VOLLEY_JOB_ID"), aLine)},
 
 		{decision{"new-job-without-project", true}, decideProject(in("/a", "x"), in("/b", "y", "b"))},
 		{decision{"same-project", true}, decideProject(in("/a", "x", "a", "git"), in("/b", "y", "b", "git"))},
@@ -186,8 +193,8 @@ func checkAdoptionRules(t *testing.T) (names []string) {
 		{"same-adaptive-search", tpe, tpe, adoptsAll},
 		{"same-search-with-trials", random, withTrials, adoptsFinished},
 		{"any-trial", reseeded + byContent, tpe, adoptsFinished},
-		{"accepted-search", tpe + accept, random, adoptsFinished},
-		{"accepted-search", reseeded + accept, grid, adoptsFinished},
+		{"independent-search", tpe + accept, random, adoptsNothing},
+		{"independent-search", random + accept, grid, adoptsNothing},
 		{"independent-search", reseeded + accept, random, adoptsNothing},
 		{"independent-search", tpe, random, adoptsNothing},
 	} {

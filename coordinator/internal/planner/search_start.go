@@ -35,13 +35,11 @@ var adoptionRules = reuse.Rules[adoptionCase, adoption]{
 	{Name: "same-adaptive-search", When: func(c adoptionCase) bool {
 		return sharding.IsAdaptive(c.now) && sharding.IsAdaptive(c.earlier) && c.hasSameSeed()
 	}, Then: adoptsAll},
-	// So does one that began with earlier trials, also without a further --accept.
+	// So does one that began with earlier trials, also if by_content was set only for that run.
 	{Name: "same-search-with-trials", When: adoptionCase.hasAdoptedForSameSearch, Then: adoptsFinished},
 	// A trial is known by what it ran.
 	{Name: "any-trial", When: func(c adoptionCase) bool { return c.now.GetProvenance().GetByContent() }, Then: adoptsFinished},
-	// Scripts change the seed to get other points, and may always pass --accept.
-	{Name: "accepted-search", When: func(c adoptionCase) bool { return c.now.GetProvenance().GetAccept() && c.isEditOfSearch() }, Then: adoptsFinished},
-	// The search draws the points that it always has.
+	// The search draws the points that it always has, also with --accept, which scripts may always pass.
 	{Name: "independent-search", Then: adoptsNothing},
 }
 
@@ -62,10 +60,6 @@ func (c adoptionCase) hasSameSeed() bool {
 
 func (c adoptionCase) hasAdoptedForSameSearch() bool {
 	return c.earlier.GetSpace().GetSweep().GetAsWritten() != nil && c.hasSameSeed()
-}
-
-func (c adoptionCase) isEditOfSearch() bool {
-	return !sharding.IsSearch(writtenSweepOf(c.earlier)) || c.hasSameSeed()
 }
 
 // beginSearch begins a search with the trials of earlier jobs that lie in its space. They count towards its points, and are

@@ -25,7 +25,7 @@ import (
 // maxJobsOfOtherNames is how many of the newest jobs that have run are searched for the trials of a sweep.
 const maxJobsOfOtherNames = 10_000
 
-// knowsTrialsByCommand reports whether a job takes trials that were written in another way, or under another name.
+// knowsTrialsByCommand reports whether a job takes trials that were written in another way.
 func knowsTrialsByCommand(spec *volleyv1.JobSpec) bool {
 	p := spec.GetProvenance()
 	return spec.GetSpace().GetSweep() != nil && (p.GetByContent() || p.GetAccept())
@@ -47,6 +47,8 @@ type otherNameCase struct {
 
 // otherNameRules say whether a job of the project with another name may have trials of a sweep.
 var otherNameRules = reuse.Rules[otherNameCase, bool]{
+	// Scripts without the edition may tell replicates or machines apart by the name alone, and may always pass --accept.
+	{Name: "known-by-name", When: func(c otherNameCase) bool { return !c.now.GetProvenance().GetByContent() }, Then: false},
 	// It is a map, an array or the like.
 	{Name: "job-without-trials", When: func(c otherNameCase) bool { return !hasTrials(c.earlier) }, Then: false},
 	// Their flow or schedule decides when such jobs run again.

@@ -15,10 +15,11 @@ type Option struct{ flag, argument string }
 
 // The options that messages name.
 var (
-	Fresh    = Option{"--fresh", "fresh=True"}
-	Accept   = Option{"--accept", "accept=True"}
-	KeepDone = Option{"--keep-done", "keep_done=True"}
-	FullPlan = Option{"--dry-run -o json", "dry_run=True"}
+	Fresh     = Option{"--fresh", "fresh=True"}
+	Accept    = Option{"--accept", "accept=True"}
+	ByContent = Option{"--set reuse.byContent=true", "volley.edition(2027)"}
+	KeepDone  = Option{"--keep-done", "keep_done=True"}
+	FullPlan  = Option{"--dry-run -o json", "dry_run=True"}
 )
 
 func (w Words) isFunction() bool { return w.Caller == volleyv1.JobCaller_JOB_CALLER_PYTHON_FUNCTION }

@@ -1182,9 +1182,11 @@ type RepeatedWork struct {
 	// that part's share of the job's time.
 	TaskMs int64 `protobuf:"varint,2,opt,name=task_ms,json=taskMs,proto3" json:"task_ms,omitempty"`
 	// Provenance.accept would keep it.
-	CanAccept     bool `protobuf:"varint,3,opt,name=can_accept,json=canAccept,proto3" json:"can_accept,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CanAccept bool `protobuf:"varint,3,opt,name=can_accept,json=canAccept,proto3" json:"can_accept,omitempty"`
+	// Provenance.by_content would keep it, and accept would not.
+	NeedsByContent bool `protobuf:"varint,4,opt,name=needs_by_content,json=needsByContent,proto3" json:"needs_by_content,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RepeatedWork) Reset() {
@@ -1234,6 +1236,13 @@ func (x *RepeatedWork) GetTaskMs() int64 {
 func (x *RepeatedWork) GetCanAccept() bool {
 	if x != nil {
 		return x.CanAccept
+	}
+	return false
+}
+
+func (x *RepeatedWork) GetNeedsByContent() bool {
+	if x != nil {
+		return x.NeedsByContent
 	}
 	return false
 }
@@ -7342,12 +7351,13 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\rchanged_paths\x18\xd6\b \x03(\tR\fchangedPaths\x12/\n" +
 	"\x13resumes_for_outputs\x18\xd7\b \x01(\bR\x11resumesForOutputs\x124\n" +
 	"\brepeated\x18\xce\t \x01(\v2\x17.volley.v1.RepeatedWorkR\brepeated\x12'\n" +
-	"\x05sweep\x18\xcf\t \x01(\v2\x10.volley.v1.SweepR\x05sweep\"\\\n" +
+	"\x05sweep\x18\xcf\t \x01(\v2\x10.volley.v1.SweepR\x05sweep\"\x86\x01\n" +
 	"\fRepeatedWork\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x17\n" +
 	"\atask_ms\x18\x02 \x01(\x03R\x06taskMs\x12\x1d\n" +
 	"\n" +
-	"can_accept\x18\x03 \x01(\bR\tcanAccept\"}\n" +
+	"can_accept\x18\x03 \x01(\bR\tcanAccept\x12(\n" +
+	"\x10needs_by_content\x18\x04 \x01(\bR\x0eneedsByContent\"}\n" +
 	"\fDeferredPlan\x124\n" +
 	"\n" +
 	"depends_on\x18\x01 \x03(\v2\x15.volley.v1.DependencyR\tdependsOn\x12&\n" +
