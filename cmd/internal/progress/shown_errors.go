@@ -83,11 +83,12 @@ func (s *ShownErrors) pointTo(text string, isFromLog bool) string {
 func (s *ShownErrors) shortenRow(row *failure.Group) []string {
 	const shortKind = 40 // bytes; "exit code 3" is quicker to read than to look up
 	toKind := s.pointTo(row.Kind, false)
-	toLine := s.pointTo(row.Line(), row.Tasks.ExitCode != nil)
+	hasExited := row.Tasks.ExitCode != nil // otherwise there may be no log, and the reason is all that the summary can give
+	toLine := s.pointTo(row.Line(), hasExited)
 	hasLine := !strings.Contains(row.Kind, row.Line())
 	isAllShown := toKind != "" && (!hasLine || toLine == toKind)
 	switch {
-	case isAllShown && len(row.Kind) > shortKind:
+	case isAllShown && hasExited && len(row.Kind) > shortKind:
 		return []string{toKind}
 	case hasLine && toLine != "":
 		return wrapReason(row.Kind + ": " + toLine)
