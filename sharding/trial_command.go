@@ -3,9 +3,11 @@
 package sharding
 
 import (
+	"bytes"
 	"cmp"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -46,6 +48,8 @@ type trialCommand struct {
 	env   []trialVariable
 	// setsKey has the keys of configuration files that its points set.
 	setsKey map[configKey]bool
+	// ownValues has what its files have at the shared keys, as far as that is known.
+	ownValues map[configKey]string
 	// isSpelledOut has the parameters, by alias, whose values tasks learn only from their whole text in these templates.
 	isSpelledOut map[string]bool
 	// options are the names of those that a format such as argparse passes, without dashes.
@@ -60,31 +64,57 @@ type sharedSettings struct {
 	// options is as in trialCommand.
 	options []string
 	keys    []configKey
-	// ownValues has what the files have at those keys, if that is known.
-	ownValues map[configKey]string
 }
 
-// newSharedSettings relies on both jobs having the same files, which the caller has to check by other means.
-func newSharedSettings(specs []*volleyv1.JobSpec, commands []*trialCommand) *sharedSettings {
-	s := &sharedSettings{ownValues: map[configKey]string{}}
-	for i, c := range commands {
+func newSharedSettings(commands ...*trialCommand) *sharedSettings {
+	s := &sharedSettings{}
+	for _, c := range commands {
 		s.options = append(s.options, c.options...)
 		s.keys = slices.AppendSeq(s.keys, maps.Keys(c.setsKey))
-		for _, v := range specs[i].GetProvenance().GetConfigValues() {
-			s.ownValues[configKey{v.GetPath(), v.GetKey()}] = configText(NumberValue(v.GetText()))
-		}
 	}
 	slices.SortFunc(s.keys, func(a, b configKey) int { return cmp.Or(cmp.Compare(a.path, b.path), cmp.Compare(a.key, b.key)) })
 	s.keys = slices.Compact(s.keys)
 	return s
 }
 
-// configText is equal for all spellings of a number, since the library that reads the file makes one of them.
-func configText(v Value) string {
-	if v.isNumber() {
-		v.str = ""
+// findOwnValues returns trialCommand.ownValues of a job. It has recorded only those of the keys that it sweeps. Another job
+// tells the rest if it had the very same file: with --accept, results are kept in spite of an edit.
+func findOwnValues(spec, other *volleyv1.JobSpec) map[configKey]string {
+	values := map[configKey]string{}
+	for _, teller := range []*volleyv1.JobSpec{other, spec} {
+		for _, v := range teller.GetProvenance().GetConfigValues() {
+			if teller == spec || haveSameInput(spec, other, v.GetPath()) {
+				values[configKey{v.GetPath(), v.GetKey()}] = configText(NumberValue(v.GetText()))
+			}
+		}
 	}
-	return v.Canonical().String()
+	return values
+}
+
+func haveSameInput(a, b *volleyv1.JobSpec, path string) bool {
+	digestIn := func(spec *volleyv1.JobSpec) []byte {
+		for _, in := range spec.GetInputs() {
+			if in.GetPath() == path {
+				return in.GetDigest()
+			}
+		}
+		return nil
+	}
+	digest := digestIn(a)
+	return len(digest) > 0 && bytes.Equal(digest, digestIn(b))
+}
+
+// configText is equal for the spellings of which the library that reads the file makes one value: 1e-3 and 0.001, but
+// not 1, 1.0 and "1", nor the versions 3.1 and 3.10.
+func configText(v Value) string {
+	canonical := v.Canonical()
+	switch {
+	case v.kind == KindFloat && canonical.kind == KindInt:
+		return canonical.String() + ".0"
+	case v.kind == KindString && NumberValue(v.str).isNumber():
+		return strconv.Quote(v.str)
+	}
+	return canonical.String()
 }
 
 type trialVariable struct {
@@ -223,7 +253,7 @@ func (c *trialCommand) fill(p Point, shared *sharedSettings) (string, error) {
 		}
 	}
 	for _, key := range shared.keys {
-		value, isKnown := shared.ownValues[key]
+		value, isKnown := c.ownValues[key]
 		if v, ok := p.Get(key.key); ok && c.setsKey[key] {
 			value = configText(v)
 		} else if !isKnown {

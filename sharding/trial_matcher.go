@@ -45,7 +45,9 @@ func NewTrialMatcher(now *volleyv1.JobSpec, space *Space, earlier *volleyv1.JobS
 	if err != nil {
 		return nil, err
 	}
-	m.shared = newSharedSettings([]*volleyv1.JobSpec{now, earlier}, []*trialCommand{m.now, m.earlier})
+	m.now.ownValues = findOwnValues(now, earlier)
+	m.earlier.ownValues = findOwnValues(earlier, now)
+	m.shared = newSharedSettings(m.now, m.earlier)
 	for p := range space.names.list {
 		byText, odd := indexValues(space, p)
 		m.valuesByText = append(m.valuesByText, byText)

@@ -105,6 +105,56 @@ func TestTrialMatcher(t *testing.T) {
 	}
 }
 
+func TestTrialsOfConfigurationFiles(t *testing.T) {
+	t.Parallel()
+	// configured makes a grid over a file with that digest. Its params are like "lr=0.1,0.2@0.5", if the file has 0.5.
+	configured := func(digest string, params []string) (*volleyv1.JobSpec, *Space) {
+		file := &volleyv1.ConfigFile{Path: "c.yaml"}
+		provenance := &volleyv1.Provenance{}
+		var lists []string
+		for _, param := range params {
+			list, own, _ := strings.Cut(param, "@")
+			key, _, _ := strings.Cut(list, "=")
+			lists = append(lists, list)
+			file.Params = append(file.Params, key)
+			provenance.ConfigValues = append(provenance.ConfigValues, &volleyv1.ConfigValue{Path: "c.yaml", Key: key, Text: own})
+		}
+		spec, space := trialJob(t, "t.py", lists...)
+		spec.GetSpace().GetSweep().ConfigFiles = []*volleyv1.ConfigFile{file}
+		spec.Inputs = []*volleyv1.Input{{Path: "c.yaml", Digest: []byte(digest)}}
+		spec.Provenance = provenance
+		return spec, space
+	}
+	for name, tt := range map[string]struct {
+		earlier, now []string
+		// edit is added to the file. want says whether the first points of both jobs are one trial.
+		edit string
+		want bool
+	}{
+		"constant becomes parameter":  {[]string{"lr=0.2@0.1"}, []string{"lr=0.2@0.1", "n=5@5"}, "", true},
+		"parameter becomes constant":  {[]string{"lr=0.1@0.1", "n=8@5"}, []string{"n=8@5"}, "", true},
+		"other spelling":              {[]string{"n=8@5"}, []string{"n=8@5", "lr=0.001@1.0e-3"}, "", true},
+		"constant was edited":         {[]string{"lr=0.2@0.1"}, []string{"lr=0.2@0.1", "n=8@8"}, "n: 8", false},
+		"winner was written back":     {[]string{"lr=0.1@0.1", "n=8@5"}, []string{"n=8@5"}, "lr: 0.3", false},
+		"float is no integer":         {[]string{"n=8@5"}, []string{"n=8@5", "share=1@1.0"}, "", false},
+		"float stays one":             {[]string{"n=8@5"}, []string{"n=8@5", "share=1.0@1.0"}, "", true},
+		"version with a further zero": {[]string{"v=3.1@x"}, []string{"v=3.10@x", "n=5@5"}, "", false},
+	} {
+		earlier, earlierSpace := configured("file", tt.earlier)
+		now, space := configured("file"+tt.edit, tt.now)
+		m, err := NewTrialMatcher(now, space, earlier, earlierSpace)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		theirs, _ := earlierSpace.At(0) // every space has one
+		own, _ := space.At(0)
+		point, ok := m.Match(theirs)
+		if got := ok && ParamsIdentity(point) == ParamsIdentity(own); got != tt.want {
+			t.Errorf("%s: one trial: %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
 func TestSearchBeginsWithTrials(t *testing.T) {
 	t.Parallel()
 	written := &volleyv1.Sweep{}
