@@ -45,6 +45,9 @@ var programRules = Rules[fileCase, bool]{
 }
 
 func (c fileCase) isConfigOfSweep() bool {
+	if isReadInPlace := reads.FindUse(c.record(), c.Name).GetStamp() != 0; isReadInPlace {
+		return false // the original has the values
+	}
 	return slices.ContainsFunc(c.job.Spec.GetSpace().GetSweep().GetConfigFiles(), func(f *volleyv1.ConfigFile) bool { return f.GetPath() == c.Name })
 }
 

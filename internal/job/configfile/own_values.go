@@ -5,6 +5,8 @@ package configfile
 import (
 	"crypto/sha256"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/sharding"
@@ -37,24 +39,45 @@ func (f *File) OwnValue(key string) (text string, ok bool) {
 	}
 }
 
-// DigestWithout is equal for two files that tasks cannot tell apart once these keys are set. It is nil if they cannot be.
-func (f *File) DigestWithout(keys []string) []byte {
+// SweptKey is a key that every point sets.
+type SweptKey struct {
+	Key string
+	// Values has those of the points whose spelling may depend on what the file has at the key.
+	Values []sharding.Value
+}
+
+// DigestWithout is equal for two files that tasks cannot tell apart once these keys are set, each to a value that it has
+// in both sweeps. It is nil if they cannot be set.
+func (f *File) DigestWithout(keys []SweptKey) []byte {
 	sum := sha256.New()
-	// What the file has at a key decides how such values are written: see readAsOldType.
-	probes := []sharding.Value{sharding.FloatValue(1)}
-	for _, text := range []string{"no", "inf", "2027-01-01", "none", "[1]", "{}"} {
-		probes = append(probes, sharding.StringValue(text))
-	}
-	for _, probe := range probes {
-		var settings []Setting
-		for _, key := range keys {
-			settings = append(settings, Setting{key, probe})
-		}
-		content, err := f.Set(settings)
+	var settings []Setting
+	for _, key := range keys {
+		settings = append(settings, Setting{key.Key, sharding.FloatValue(0.5)})
+		found, err := newKeyFinder().find(f.documents, key.Key)
 		if err != nil {
 			return nil
 		}
-		fmt.Fprintf(sum, "%q %q", keys, content)
+		old := found.value()
+		fmt.Fprintf(sum, "%q %q %q", key.Key, old.tag, f.listAdaptedValues(old.resolved(), key.Values))
 	}
+	content, err := f.Set(settings)
+	if err != nil {
+		return nil
+	}
+	sum.Write(content)
 	return sum.Sum(nil)
+}
+
+// listAdaptedValues returns those values that are written in another way because of the type of old, each with that text.
+func (f *File) listAdaptedValues(old *node, values []sharding.Value) []string {
+	adapted := map[string]bool{}
+	untyped := &node{kind: kindNull}
+	for _, v := range values {
+		text, _, _ := formatReplacement(v, old, f.text, f.format) // Check reports values that cannot be written
+		usual, _, _ := formatReplacement(v, untyped, f.text, f.format)
+		if text != usual {
+			adapted[usual+" as "+text] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(adapted))
 }

@@ -5,6 +5,8 @@ package configfile
 import (
 	"bytes"
 	"testing"
+
+	"github.com/volley-batch/volley/sharding"
 )
 
 func mustParseYAML(t *testing.T, text string) *File {
@@ -30,10 +32,27 @@ func TestOwnValue(t *testing.T) {
 
 func TestDigestWithout(t *testing.T) {
 	t.Parallel()
-	first := mustParseYAML(t, "lr: 0.1\nepochs: 5\n").DigestWithout([]string{"lr"})
-	for text, isSame := range map[string]bool{"lr: 0.3\nepochs: 5\n": true, "lr: 0.1\nepochs: 6\n": false, "lr: auto\nepochs: 5\n": false} {
-		if got := bytes.Equal(mustParseYAML(t, text).DigestWithout([]string{"lr"}), first); got != isSame {
-			t.Errorf("%q has the same digest: %v, want %v", text, got, isSame)
+	fraction := sharding.FloatValue(0.3)
+	for _, tt := range []struct {
+		before, after string
+		value         sharding.Value
+		isSame        bool
+	}{
+		{"x: 0.1", "x: 0.3", fraction, true},
+		{"x: 0", "x: 0.3", fraction, true},
+		{"x: null", "x: 0.3", fraction, true},
+		{"x: 0.1", "x: 1", sharding.IntValue(1), true},
+		{"x: sgd", "x: adam", sharding.StringValue("adam"), true},
+		{"x: 0.1\nepochs: 5", "x: 0.1\nepochs: 6", fraction, false},
+		{"x: 0.1", "x: 1", sharding.FloatValue(2), false},
+		{"x: 0.1", "x: auto", sharding.StringValue("inf"), false},
+		{"x: null", "x: auto", sharding.StringValue("none"), false},
+		{"x: true", "x: maybe", sharding.StringValue("no"), false},
+	} {
+		keys := []SweptKey{{"x", []sharding.Value{tt.value}}}
+		before := mustParseYAML(t, tt.before).DigestWithout(keys)
+		if got := bytes.Equal(before, mustParseYAML(t, tt.after).DigestWithout(keys)); got != tt.isSame || before == nil {
+			t.Errorf("%q and %q have the same digest for %v: %v, want %v", tt.before, tt.after, tt.value, got, tt.isSame)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"math"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -185,8 +186,31 @@ func (c *configLoader) describeOwnValues(source configSource, config *volleyv1.C
 		}
 	}
 	if p.GetByContent() && !mayLackParameters(c.spec.GetSpace().GetSweep()) {
-		c.codeDigests[config.GetPath()] = source.file.DigestWithout(config.GetParams())
+		c.codeDigests[config.GetPath()] = source.file.DigestWithout(listSweptKeys(c.spec.GetSpace().GetSweep(), config))
 	}
+}
+
+func listSweptKeys(sweep *volleyv1.Sweep, config *volleyv1.ConfigFile) (keys []configfile.SweptKey) {
+	values := map[string][]sharding.Value{}
+	for _, p := range slices.Concat(sweepParamsOf(sweep), sweepParamsOf(&volleyv1.Sweep{Table: sweep.GetStartPoints()})) {
+		for _, v := range p.values {
+			values[p.written] = append(values[p.written], sharding.ValueOf(v))
+		}
+	}
+	// Of a range, only the whole numbers take the type that the file has. One stands for all.
+	for _, p := range sweep.GetParams() {
+		name := sharding.WrittenName(p)
+		switch floats := p.GetFloatRange(); {
+		case p.GetIntRange() != nil, p.GetRepeat() > 0:
+			values[name] = append(values[name], sharding.IntValue(1))
+		case floats != nil && math.Ceil(min(floats.GetMin(), floats.GetMax())) <= max(floats.GetMin(), floats.GetMax()):
+			values[name] = append(values[name], sharding.FloatValue(1))
+		}
+	}
+	for _, key := range config.GetParams() {
+		keys = append(keys, configfile.SweptKey{Key: key, Values: values[key]})
+	}
+	return keys
 }
 
 // mayLackParameters reports whether some point may leave a key as the file has it.
