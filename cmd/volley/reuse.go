@@ -43,11 +43,14 @@ func repeatedWorkText(plan *launch.Plan, spec *volleyv1.JobSpec, withAdvice bool
 		noun = "record"
 	}
 	text := fmt.Sprintf("repeats %s that took %s", render.Plural(work.GetCount(), "finished "+noun), render.Duration(time.Duration(work.GetTaskMs())*time.Millisecond))
+	words := spelling.For(spec)
 	switch {
+	case work.GetNeedsByContent() && work.GetCanAccept():
+		text += "; " + words.Option(spelling.Accept) + " with " + words.ByContent() + " keeps what is finished"
 	case work.GetNeedsByContent():
-		text += "; " + spelling.For(spec).Option(spelling.ByContent) + " keeps what is finished"
+		text += "; " + words.ByContent() + " keeps what is finished"
 	case withAdvice && work.GetCanAccept():
-		text += "; " + spelling.For(spec).Option(spelling.Accept) + " keeps what is finished"
+		text += "; " + words.Option(spelling.Accept) + " keeps what is finished"
 	}
 	return text
 }

@@ -39,36 +39,56 @@ func findRepeatedWork(ctx context.Context, pl *Planner, written *volleyv1.JobSpe
 	return work, err
 }
 
-// findTrialsToKeep plans a sweep again with accept, or else with by_content. Nothing else tells what a search or a renamed
+// remedy is what a user can add to a sweep so that it keeps finished trials.
+type remedy struct{ accept, byContent bool }
+
+// applyTo returns a copy of the spec.
+func (r remedy) applyTo(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
+	own := copyForPlan(spec)
+	own.Provenance.Accept = own.GetProvenance().GetAccept() || r.accept
+	own.Provenance.ByContent = own.GetProvenance().GetByContent() || r.byContent
+	return own
+}
+
+// listRemedies returns those that may let a sweep reuse more than in the plan out, the smallest first.
+func listRemedies(ctx context.Context, pl *Planner, spec *volleyv1.JobSpec, out *plan) (remedies []remedy) {
+	p := spec.GetProvenance()
+	hasTrialSources := func(r remedy) bool {
+		sources, _ := listTrialSources(ctx, pl, r.applyTo(spec)) // the plan meets the same error
+		return len(sources) > 0
+	}
+	hasEdits := !p.GetAccept() && (out.response.GetHasEdits() || out.response.GetChanged() > 0)
+	if hasEdits || (!knowsTrialsByCommand(spec) && hasTrialSources(remedy{accept: true})) {
+		remedies = append(remedies, remedy{accept: true})
+	}
+	if p.GetByContent() || isReseededSearch(spec, out.earlier) {
+		return remedies
+	}
+	isLaterSearch := len(out.earlier) > 0 && sharding.IsSearch(spec.GetSpace().GetSweep())
+	if isLaterSearch || hasTrialSources(remedy{byContent: true}) {
+		remedies = append(remedies, remedy{byContent: true})
+	}
+	if isLaterSearch && hasEdits {
+		remedies = append(remedies, remedy{accept: true, byContent: true})
+	}
+	return remedies
+}
+
+// findTrialsToKeep plans a sweep again with each remedy, until one helps. Nothing else tells what a search or a renamed
 // job repeats.
 func findTrialsToKeep(ctx context.Context, pl *Planner, written *volleyv1.JobSpec, out *plan) (*volleyv1.RepeatedWork, error) {
-	p := written.GetProvenance()
-	accepting, byContent := copyForPlan(written), copyForPlan(written)
-	accepting.Provenance.Accept = true
-	byContent.Provenance.ByContent = true
-
-	hasEdits := out.response.GetHasEdits() || out.response.GetChanged() > 0
-	if !p.GetAccept() && (hasEdits || (!p.GetByContent() && hasTrialSources(ctx, pl, accepting))) {
-		kept, err := findFurtherReuse(ctx, pl, accepting, out)
+	for _, r := range listRemedies(ctx, pl, written, out) {
+		kept, err := findFurtherReuse(ctx, pl, r.applyTo(written), out)
+		if err != nil {
+			return nil, err
+		}
 		if kept != nil {
-			kept.CanAccept = true
+			kept.CanAccept = r.accept
+			kept.NeedsByContent = r.byContent
+			return kept, nil
 		}
-		if kept != nil || err != nil {
-			return kept, err
-		}
 	}
-	if p.GetByContent() || isReseededSearch(written, out.earlier) {
-		return nil, ctx.Err()
-	}
-	followsEarlierJob := len(out.earlier) > 0 && sharding.IsSearch(written.GetSpace().GetSweep())
-	if !followsEarlierJob && !hasTrialSources(ctx, pl, byContent) {
-		return nil, ctx.Err()
-	}
-	kept, err := findFurtherReuse(ctx, pl, byContent, out)
-	if kept != nil {
-		kept.NeedsByContent = true
-	}
-	return kept, err
+	return nil, ctx.Err()
 }
 
 // copyForPlan returns a spec that a plan may complete without changing the original.
@@ -76,11 +96,6 @@ func copyForPlan(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
 	own := inputtree.ShallowCopy(spec)
 	own.Provenance = proto.CloneOf(spec.GetProvenance())
 	return own
-}
-
-func hasTrialSources(ctx context.Context, pl *Planner, spec *volleyv1.JobSpec) bool {
-	sources, _ := listTrialSources(ctx, pl, spec) // the plan meets the same error
-	return len(sources) > 0
 }
 
 // isReseededSearch reports whether a search has a seed that none of the earlier ones had. Its user wants other points.

@@ -30,6 +30,9 @@ func applySetting(root *node, src *source, s string, keys []string) []Diagnostic
 	if !ok || path == "" || strings.ContainsAny(s, "\n\r\x00") {
 		return fail(0, len(s), "expected key=value", "for example, sweep.points=64")
 	}
+	if len(keys) > 1 && keys[0] == "reuse" {
+		spellReuseAsMapping(root)
+	}
 	at := root
 	from := 0
 	for i, k := range keys {

@@ -15,11 +15,10 @@ type Option struct{ flag, argument string }
 
 // The options that messages name.
 var (
-	Fresh     = Option{"--fresh", "fresh=True"}
-	Accept    = Option{"--accept", "accept=True"}
-	ByContent = Option{"--set reuse.byContent=true", "volley.edition(2027)"}
-	KeepDone  = Option{"--keep-done", "keep_done=True"}
-	FullPlan  = Option{"--dry-run -o json", "dry_run=True"}
+	Fresh    = Option{"--fresh", "fresh=True"}
+	Accept   = Option{"--accept", "accept=True"}
+	KeepDone = Option{"--keep-done", "keep_done=True"}
+	FullPlan = Option{"--dry-run -o json", "dry_run=True"}
 )
 
 func (w Words) isFunction() bool { return w.Caller == volleyv1.JobCaller_JOB_CALLER_PYTHON_FUNCTION }
@@ -42,6 +41,17 @@ func (w Words) QuotedOption(o Option) string {
 		return o.argument
 	}
 	return "`" + o.flag + "`"
+}
+
+// ByContent returns what the caller types to set the key reuse.byContent.
+func (w Words) ByContent() string {
+	switch {
+	case w.isFunction():
+		return `reuse={"byContent": True}`
+	case w.isPython():
+		return `set={"reuse.byContent": True}`
+	}
+	return "--set reuse.byContent=true"
 }
 
 // Command names the job's `command` or `run`.
