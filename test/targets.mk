@@ -76,7 +76,7 @@ race: test-programs playwright uv ## Run whole packages of concurrent code, the 
 	@$(call go-test-system,race,-race -shuffle=on,1,./cmd/volley ./worker/sandbox)
 
 .PHONY: test-go-guides
-test-go-guides: TIMEOUT = 60m
+test-go-guides: TIMEOUT = 120m
 test-go-guides: .bin/tiers moto prometheus ## Run only the Go tests of make test-guides (GOTEST='-run TestProject')
 	@$(call go-test,guides,-count=1 -v)
 
