@@ -723,6 +723,7 @@ func (sc *scheduler) addToReport(l *lease, s *slot, r *Result) {
 		s.held.ForgetMove() // the worker leaves for the same reason
 	}
 	var result core.Result
+	r.FailForFindings(t.Spec.GetWarningRules())
 	r.ToReport(&result)
 	result.EndedBeforeStop = s.held.Stopping() && t.HasEndedBeforeStop()
 	if (r.Lost || s.held.Stopping()) && r.Duration > 0 {

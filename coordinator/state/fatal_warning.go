@@ -19,12 +19,7 @@ func hasErrorRules(j *Job) bool { return len(j.Spec.GetWarningRules().GetError()
 
 // findFatal returns the first finding that the job's rules make an error, or nil.
 func findFatal(j *Job, found []*volleyv1.Finding) *volleyv1.Finding {
-	for _, f := range found {
-		if finding.ActionFor(j.Spec.GetWarningRules(), f) == finding.Fail {
-			return f
-		}
-	}
-	return nil
+	return finding.FirstError(j.Spec.GetWarningRules(), found)
 }
 
 // judgeWarnings returns the FatalWarning of a job that has just ended. A flow fails with its steps, and a sweep for its

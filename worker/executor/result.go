@@ -87,6 +87,17 @@ func (r *Result) setPostponed(pause *volleyv1.Pause) {
 	r.findings = nil
 }
 
+// FailForFindings fails a task that has succeeded with a finding which the job's rules make an error.
+func (r *Result) FailForFindings(rules *volleyv1.WarningRules) {
+	for i := range r.parts {
+		r.parts[i].result.FailForFindings(rules)
+	}
+	if f := finding.FirstError(rules, r.findings); f != nil && r.succeeded() {
+		r.Outcome = volleyv1.Outcome_OUTCOME_FAILED
+		r.Reason = finding.DescribeError(f)
+	}
+}
+
 // ToReport fills in the part of the result that goes to the coordinator. to must be zero.
 func (r *Result) ToReport(to *core.Result) {
 	to.Outcome, to.ExitCode, to.Reason, to.Lost = r.Outcome, uint32(r.ExitCode), r.Reason, r.Lost

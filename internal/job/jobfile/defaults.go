@@ -32,13 +32,14 @@ var defaultRows = append([]defaultRow{
 	{"renewAnswers", "true", sendsRequestsThroughWorker},
 	{"reuse.byContent", "true", anyJob},
 	{"submit.reuse", "true", anyJob},
-	// Whoever has silenced all warnings has not asked to pay twice.
-	{"warnings." + finding.DefaultsRepeatPaidWork.Name, string(finding.Fail), anyJob},
 }, listWarningRows()...)
 
 func listWarningRows() (rows []defaultRow) {
 	for _, kind := range finding.Kinds() {
-		if kind.Default != "" && !kind.IsOutsideJobs {
+		switch kind.Default {
+		case finding.Fail: // whoever has silenced all warnings has not asked for wrong results
+			rows = append(rows, defaultRow{"warnings." + kind.Name, string(kind.Default), anyJob})
+		case finding.Ignore, finding.Warn:
 			rows = append(rows, defaultRow{"warnings." + kind.Name, string(kind.Default), lacksRuleForAllKinds})
 		}
 	}

@@ -6,7 +6,8 @@ package finding
 var (
 	BudgetUnused = define(topicBills, &Kind{
 		Name:           "budget-unused",
-		Severity:       Critical,
+		Severity:       Warning,
+		Default:        Fail,
 		Meaning:        "The job has a budget, but its tasks have used no limit, so nothing was counted.",
 		Remedy:         "name the API's host in `proxy`",
 		CommandRemedy:  "name the API's host with `--set 'proxy={HOST: LIMIT}'`",
@@ -15,7 +16,7 @@ var (
 	})
 	BudgetBypassed = define(topicBills, &Kind{
 		Name:           "budget-bypassed",
-		Severity:       Critical,
+		Severity:       Warning,
 		Meaning:        "Records of a running job succeed while its budget sees no request. As an error, it stops the job as its budget would.",
 		Remedy:         "check that `proxy` names the API's host, and that the client obeys $HTTPS_PROXY",
 		FunctionRemedy: "check that proxy= names the API's host, and that the client obeys $HTTPS_PROXY",
@@ -24,7 +25,7 @@ var (
 	})
 	CallNotUnderstood = define(topicBills, &Kind{
 		Name:      "call-not-understood",
-		Severity:  Critical,
+		Severity:  Warning,
 		Meaning:   "A POST under prices for tokens has succeeded, and its usage could not be read. As an error, it stops the job as its budget would.",
 		Remedy:    "state its cost in millionths with the header `Volley-Cost: cost=N`, or add `request=` to the --price of the limit <subject>",
 		Separator: ": ",
@@ -32,7 +33,7 @@ var (
 	})
 	NoCredit = define(topicBills, &Kind{
 		Name:      "no-credit",
-		Severity:  Critical,
+		Severity:  Warning,
 		Meaning:   "A server refuses requests because the account has no credit. As an error, it stops the job as its budget would.",
 		Remedy:    "add credit, or raise the spending limit at the provider",
 		Separator: ": ",
@@ -40,7 +41,8 @@ var (
 	})
 	HTTPSEscapedLimit = define(topicBills, &Kind{
 		Name:           "https-escaped-limit",
-		Severity:       Critical,
+		Severity:       Warning,
+		Default:        Fail,
 		Meaning:        "The proxy could count only HTTPS connections, and not the requests in them.",
 		Remedy:         "name the host in the job, as in `proxy: {HOST: <subject>}`",
 		CommandRemedy:  "name the host, as in `--set 'proxy={HOST: <subject>}'`",
@@ -49,7 +51,8 @@ var (
 	})
 	ProxyUnused = define(topicBills, &Kind{
 		Name:           "proxy-unused",
-		Severity:       Critical,
+		Severity:       Warning,
+		Default:        Fail,
 		Meaning:        "No request went through the proxy that the job asks for.",
 		Remedy:         "check the hosts in `proxy`, and that the client obeys $HTTPS_PROXY",
 		FunctionRemedy: "check the hosts in proxy=, and that the client obeys $HTTPS_PROXY",
@@ -83,7 +86,7 @@ var (
 	})
 	ModelWithoutPrice = define(topicBills, &Kind{
 		Name:      "model-without-price",
-		Severity:  Critical,
+		Severity:  Warning,
 		Meaning:   "The cost and any budget of money leave out a model that has no price. As an error, it stops the job as its budget would.",
 		Default:   Fail,
 		Remedy:    "add it with `volley limit set <subject> --price`",
@@ -91,7 +94,7 @@ var (
 	})
 	AnswersNotKept = define(topicBills, &Kind{
 		Name:      "answers-not-kept",
-		Severity:  Critical,
+		Severity:  Warning,
 		Meaning:   "Answers could not be kept, and would be paid for again.",
 		Remedy:    "see `volley du`",
 		Separator: ": ",
@@ -110,7 +113,7 @@ var (
 	})
 	CallsPaidTwice = define(topicBills, &Kind{
 		Name:      "calls-paid-twice",
-		Severity:  Critical,
+		Severity:  Warning,
 		Meaning:   "The search for a bad record has repeated calls that cost money.",
 		Remedy:    "catch the error and report it for its record, or name a POST that only reads in the limit's --answer-path",
 		Separator: ": ",

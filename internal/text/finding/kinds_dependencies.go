@@ -6,7 +6,8 @@ package finding
 var (
 	DependencyOutdated = define(topicDependencies, &Kind{
 		Name:      "dependency-outdated",
-		Severity:  Critical,
+		Severity:  Warning,
+		Default:   Fail,
 		Meaning:   "A job that this one depends on is older than the results on which it depends itself.",
 		Remedy:    "run <subject> first",
 		Separator: ": ",
@@ -18,7 +19,8 @@ var (
 	})
 	DependencyOfOtherRun = define(topicDependencies, &Kind{
 		Name:     "dependency-of-other-run",
-		Severity: Critical,
+		Severity: Warning,
+		Default:  Fail,
 		Meaning:  "A schedule that this run depends on has no job for the same time, so another of its runs is taken.",
 	})
 	DependencyStillFailed = define(topicDependencies, &Kind{

@@ -14,7 +14,7 @@ var (
 	})
 	DefaultsRepeatPaidWork = define(topicEarlierResults, &Kind{
 		Name:     "defaults-repeat-paid-work",
-		Severity: Critical,
+		Severity: Warning,
 		Meaning:  "A job with a limit or a key would repeat finished work only because that ran without a default, such as `errexit`. `warnings.all` does not apply to this kind.",
 		Remedy:   "--accept keeps its results, and --fresh repeats it",
 		Default:  Fail,
@@ -126,7 +126,7 @@ var (
 	})
 	AddedOutputsNotKept = define(topicEarlierResults, &Kind{
 		Name:     "added-outputs-not-kept",
-		Severity: Critical,
+		Severity: Warning,
 		Meaning:  "A reused result lacks the files that were added to `outputs` after it had run. `--fresh` computes it again.",
 	})
 	AddedOutputsPartial = define(topicEarlierResults, &Kind{
@@ -136,7 +136,7 @@ var (
 	})
 	RowsOfUnknownRecords = define(topicEarlierResults, &Kind{
 		Name:     "rows-of-unknown-records",
-		Severity: Critical,
+		Severity: Warning,
 		Meaning:  "A table does not say which records some of its rows came from, so they are set aside. `volley table restore` brings them back.",
 	})
 	TableStillWritten = define(topicEarlierResults, &Kind{

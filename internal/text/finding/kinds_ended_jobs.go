@@ -30,7 +30,7 @@ var (
 	})
 	FilesLostWithMachine = define(topicWritten, &Kind{
 		Name:           "files-lost-with-machine",
-		Severity:       Critical,
+		Severity:       Warning,
 		Meaning:        "Tasks have left files on machines that their pool will end.",
 		Remedy:         "name them in `outputs` to keep them",
 		FunctionRemedy: "name them in outputs= to keep them",
@@ -39,7 +39,8 @@ var (
 	})
 	OutputsClash = define(topicWritten, &Kind{
 		Name:         "outputs-clash",
-		Severity:     Critical,
+		Severity:     Warning,
+		Default:      Fail,
 		Meaning:      "Outputs of two tasks have the same place in `outputs.to`, which gets only the first.",
 		Remedy:       "`volley get --to DIR` fetches all",
 		PythonRemedy: "job.outputs(to=DIR) fetches all",

@@ -6,7 +6,7 @@ package finding
 var (
 	GPUUnused = define(topicNodes, &Kind{
 		Name:      "gpu-unused",
-		Severity:  Critical,
+		Severity:  Warning,
 		Meaning:   "A task holds GPUs that it does not compute on.",
 		Remedy:    "check which device the program chooses",
 		Separator: ": ",

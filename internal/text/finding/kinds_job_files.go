@@ -36,13 +36,15 @@ var (
 	})
 	RedirectNotKept = define(topicJobFiles, &Kind{
 		Name:     "redirect-not-kept",
-		Severity: Critical,
+		Severity: Warning,
+		Default:  Fail,
 		Meaning:  "A scheduled script redirects into a file that is deleted with the task's folder.",
 		Remedy:   "write `workdir: .` or an absolute path, or list the file in `outputs`",
 	})
 	ResultsFileShared = define(topicJobFiles, &Kind{
 		Name:     "results-file-shared",
-		Severity: Critical,
+		Severity: Warning,
+		Default:  Fail,
 		Meaning:  "Tasks share a workdir, so their results.json is not read.",
 		Remedy:   "each task has a file of its own for that: write to $VOLLEY_RESULTS_JSON",
 	})
@@ -96,7 +98,8 @@ var (
 	})
 	LauncherConflict = define(topicJobFiles, &Kind{
 		Name:     "launcher-conflict",
-		Severity: Critical,
+		Severity: Warning,
+		Default:  Fail,
 		Meaning:  "A call of torchrun, accelerate, DeepSpeed or mpirun contradicts `multiNode`, so the ranks may not make one training.",
 		Remedy:   "change the launcher's options, or `multiNode`",
 	})

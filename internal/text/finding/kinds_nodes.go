@@ -17,14 +17,16 @@ var (
 	})
 	NodeDataDiffers = define(topicNodes, &Kind{
 		Name:      "node-data-differs",
-		Severity:  Critical,
+		Severity:  Warning,
+		Default:   Fail,
 		Meaning:   "A node had other data at a path than the submitter has.",
 		Remedy:    "copy the data with `rsync -a` and run again, or name it by a relative path in the project, which is sent (a link will do)",
 		Separator: ": ",
 	})
 	SharedFolderDiffers = define(topicNodes, &Kind{
 		Name:           "shared-folder-differs",
-		Severity:       Critical,
+		Severity:       Warning,
+		Default:        Fail,
 		Meaning:        "A folder that was taken to be shared had other files on a node than the submitter's.",
 		Remedy:         "with `sendData: true`, tasks get the submitter's files",
 		FunctionRemedy: "with sendData=True, tasks get the submitter's files",

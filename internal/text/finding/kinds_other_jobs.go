@@ -40,7 +40,7 @@ var (
 	})
 	ScheduledMapRepeats = define(topicDependencies, &Kind{
 		Name:     "scheduled-map-repeats",
-		Severity: Critical,
+		Severity: Warning,
 		Meaning:  "A schedule's map has changed, so its next run does all records again.",
 		Remedy:   "to keep them done, repeat this command with --accept",
 	})

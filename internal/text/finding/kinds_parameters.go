@@ -6,7 +6,7 @@ package finding
 var (
 	FalseNotPassed = define(topicJobFiles, &Kind{
 		Name:     "false-not-passed",
-		Severity: Critical,
+		Severity: Warning,
 		Meaning:  "`{args}` passes nothing for `false`, and the option is on by default or is not found in the job's code.",
 		Remedy:   "{<placeholder>:negatable} passes --no-<option>, and {<placeholder>:explicit} passes --<option>=False; write null in place of false to leave the option out",
 		Default:  Fail,
@@ -14,6 +14,7 @@ var (
 	FalseLeftToDefault = define(topicJobFiles, &Kind{
 		Name:     "false-left-to-default",
 		Severity: Warning,
+		Default:  Fail,
 		Meaning:  "`{args}` passes nothing for `false`. The job's code has the option, but Volley cannot tell its default.",
 		Remedy:   "{<placeholder>:negatable} passes --no-<option>, and {<placeholder>:explicit} passes --<option>=False; write null in place of false to leave the option out",
 	})
@@ -37,7 +38,8 @@ var (
 	})
 	OutputNameShared = define(topicJobFiles, &Kind{
 		Name:     "output-name-shared",
-		Severity: Critical,
+		Severity: Warning,
+		Default:  Fail,
 		Meaning:  "A line gives two tasks the same new file in your folder, as `out/{basename}` does for `a/x.jpg` and `b/x.jpg`.",
 		Remedy:   "put `{index}` into the name, or write beside the input, as in `{noext}.out`",
 	})

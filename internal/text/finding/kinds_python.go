@@ -6,14 +6,16 @@ package finding
 var (
 	RandomGeneratorCopied = define(TopicPython, &Kind{
 		Name:      "random-generator-copied",
-		Severity:  Critical,
+		Severity:  Warning,
+		Default:   Fail,
 		Meaning:   "The function uses a random generator of the script, so all tasks draw the same numbers.",
 		Remedy:    "create it in the function",
 		Separator: ": ",
 	})
 	ModuleChangesNotSent = define(TopicPython, &Kind{
 		Name:     "module-changes-not-sent",
-		Severity: Critical,
+		Severity: Warning,
+		Default:  Fail,
 		Meaning:  "The script has changed a variable of one of its modules, and tasks get the module without that change.",
 		Remedy:   "make them in the task",
 	})
@@ -80,7 +82,7 @@ var (
 	})
 	JobFailureNotChecked = define(TopicPython, &Kind{
 		Name:     "job-failure-not-checked",
-		Severity: Critical,
+		Severity: Warning,
 		Meaning:  "A job has failed for a reason that no task shows, and the script has waited for it without `check=True`.",
 	})
 	PoolNeedsWait = define(TopicPython, &Kind{
@@ -90,7 +92,8 @@ var (
 	})
 	TransformNotApplied = define(TopicPython, &Kind{
 		Name:      "transform-not-applied",
-		Severity:  Critical,
+		Severity:  Warning,
+		Default:   Fail,
 		Meaning:   "A Hugging Face `Dataset` has a transform, but the function gets the stored records.",
 		Remedy:    "pass it as prepare=",
 		Separator: ": ",

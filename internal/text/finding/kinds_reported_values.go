@@ -6,7 +6,8 @@ package finding
 var (
 	ResultsNotRead = define(topicResults, &Kind{
 		Name:      "results-not-read",
-		Severity:  Critical,
+		Severity:  Warning,
+		Default:   Fail,
 		Meaning:   "A task has written results or rows that cannot be parsed, or to a place from which they are not read.",
 		Remedy:    "write to the file $VOLLEY_RESULTS_JSON",
 		Separator: ": ",
@@ -14,6 +15,7 @@ var (
 	ValueNotKept = define(topicResults, &Kind{
 		Name:     "value-not-kept",
 		Severity: Warning,
+		Default:  Fail,
 		Meaning:  "A reported value is too large, is no valid JSON, or is replaced by a later one.",
 		Remedy:   "write large values to a separate file",
 	})

@@ -13,7 +13,7 @@ var (
 	})
 	OtherRowsDropped = define(topicResults, &Kind{
 		Name:          "other-rows-dropped",
-		Severity:      Critical,
+		Severity:      Warning,
 		Meaning:       "A job without `results.add` would drop the rows of another source, or none of the rows of its table is of one of its records.",
 		Remedy:        "<restore> undoes that, and `add: true` under `results` keeps the rows of other records",
 		CommandRemedy: "<restore> undoes that, and `--set results.add=true` keeps the rows of other records",
@@ -63,7 +63,7 @@ var (
 	})
 	TableNotWritten = define(topicResults, &Kind{
 		Name:      "table-not-written",
-		Severity:  Critical,
+		Severity:  Warning,
 		Meaning:   "The job's rows are kept, but could not be written to its table.",
 		Remedy:    "`volley get <job> --restore` does, on the machine with the folder",
 		Separator: ": ",

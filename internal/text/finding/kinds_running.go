@@ -6,7 +6,7 @@ package finding
 var (
 	WorkRunsTwice = define(topicRunning, &Kind{
 		Name:     "work-runs-twice",
-		Severity: Critical,
+		Severity: Warning,
 		Meaning:  "An unfinished job is doing some or all of the same work.",
 		Remedy:   "`volley cancel JOB --terminate` ends either job",
 	})

@@ -51,7 +51,8 @@ var (
 	})
 	FormulaNotComputed = define(topicRecords, &Kind{
 		Name:     "formula-not-computed",
-		Severity: Critical,
+		Severity: Warning,
+		Default:  Fail,
 		Meaning:  "The program that wrote a workbook has left its formulas to Excel, so tasks get 0.",
 		Remedy:   "open the workbook in Excel or LibreOffice, and save it",
 	})
@@ -88,7 +89,7 @@ var (
 	})
 	FileColumnUndeclared = define(topicRecords, &Kind{
 		Name:      "file-column-undeclared",
-		Severity:  Critical,
+		Severity:  Warning,
 		Meaning:   "A column names files that are neither in `map.files` nor inputs, so tasks lack them or a changed file keeps its old result.",
 		Remedy:    "name the column in `files`, or write `files: []`",
 		Separator: ": ",
@@ -109,7 +110,7 @@ var (
 	})
 	LFSPointer = define(topicRecords, &Kind{
 		Name:     "lfs-pointer",
-		Severity: Critical,
+		Severity: Warning,
 		Meaning:  "A file of the map is a pointer of Git LFS, and not the data.",
 		Remedy:   "fetch them with `git lfs pull`",
 		Default:  Fail,
@@ -117,14 +118,14 @@ var (
 	// DamagedFile has the value count. It has no subject if it names several files.
 	DamagedFile = define(topicRecords, &Kind{
 		Name:     "damaged-file",
-		Severity: Critical,
+		Severity: Warning,
 		Meaning: "A tar or Parquet file of the source is cut off or malformed. Its records are left out. If the table may have rows of them and cannot tell which, the run drops no rows, as with `add=True`. " +
 			"`map_batches` raises an error, unless it has `errors=\"skip\"`.",
 		Default: Warn,
 	})
 	ShardMissed = define(topicRecords, &Kind{
 		Name:     "shard-missed",
-		Severity: Critical,
+		Severity: Warning,
 		Meaning:  "A shard has changed or gone between the listing and its task, or the server has failed to send it. Its records are left out. That is an error unless the call has `errors=\"skip\"`.",
 		Remedy:   "run the script again",
 	})

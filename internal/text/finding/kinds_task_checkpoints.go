@@ -26,7 +26,7 @@ var (
 	})
 	RankCheckpointsMissing = define(topicCheckpoints, &Kind{
 		Name:      "rank-checkpoints-missing",
-		Severity:  Critical,
+		Severity:  Warning,
 		Meaning:   "Checkpoints lack what other ranks than rank 0 have saved.",
 		Remedy:    "set `multiNode.shareFiles: true` to keep all",
 		Separator: ": ",

@@ -21,7 +21,7 @@ var (
 	})
 	RankOutputsMissing = define(topicWritten, &Kind{
 		Name:      "rank-outputs-missing",
-		Severity:  Critical,
+		Severity:  Warning,
 		Meaning:   "The outputs of a multi-node job lack files that other ranks than the main one have written.",
 		Remedy:    "set `multiNode.shareFiles: true` to keep all",
 		Separator: ": ",

@@ -6,7 +6,8 @@ package finding
 var (
 	InputChanged = define(topicRunning, &Kind{
 		Name:     "input-changed",
-		Severity: Critical,
+		Severity: Warning,
+		Default:  Fail,
 		Meaning:  "An input has changed after the submit, and a task may have read the new content. Its result is not reused.",
 	})
 	ProcessesLeftRunning = define(topicRunning, &Kind{
@@ -40,7 +41,8 @@ var (
 	// DiskFullDuringTask has the value cause: "task", "others" or "unknown".
 	DiskFullDuringTask = define(topicRunning, &Kind{
 		Name:     "disk-full-during-task",
-		Severity: Critical,
+		Severity: Warning,
+		Default:  Fail,
 		Meaning:  "A node's disk was full when a task ended, so its files may be incomplete or deleted. Free some space there, and run the task again.",
 	})
 	// MemoryLimitExceeded has the value limit_bytes.
@@ -54,7 +56,7 @@ var (
 	// MemorySumAboveLimit has the value limit_bytes. Where it is an error, the worker kills the task.
 	MemorySumAboveLimit = define(topicRunning, &Kind{
 		Name:           "memory-sum-above-limit",
-		Severity:       Critical,
+		Severity:       Warning,
 		Meaning:        "On a node without cgroups, the processes of a task have together held more than `resources.memory`. If this is an error, the task is killed.",
 		Remedy:         "raise `resources.memory`, or start fewer processes",
 		FunctionRemedy: "raise memory=, or start fewer processes",

@@ -7,7 +7,7 @@ var (
 	// RecordsSkipped has the values count and error. Its subject and error are those of the first record.
 	RecordsSkipped = define(topicRecords, &Kind{
 		Name:     "records-skipped",
-		Severity: Critical,
+		Severity: Warning,
 		Meaning:  "Records have failed, and `onError: skip` has left them out. `volley results` has their errors, and the next run tries them again.",
 	})
 	// RecordsFailed has the values of RecordsSkipped.
@@ -19,13 +19,14 @@ var (
 	RecordsWithoutRow = define(topicRecords, &Kind{
 		Name:          "records-without-row",
 		Severity:      Warning,
+		Default:       Fail,
 		Meaning:       "A program has succeeded without a row for some of its records, which count as done.",
 		Remedy:        "with `onError` in the job file they would fail",
 		CommandRemedy: "with `--set onError=skip` they would count as failed",
 	})
 	RowsNotMatched = define(topicRecords, &Kind{
 		Name:      "rows-not-matched",
-		Severity:  Critical,
+		Severity:  Warning,
 		Meaning:   "Rows are left out, because neither their fields nor their order say which records they belong to.",
 		Remedy:    "give each a key of its record, or \"record\": N",
 		Separator: ": ",
@@ -33,7 +34,8 @@ var (
 	})
 	RowLeftOut = define(topicRecords, &Kind{
 		Name:     "row-left-out",
-		Severity: Critical,
+		Severity: Warning,
+		Default:  Fail,
 		Meaning:  "A line is no valid row, a later row replaces it, or a record that it adds is too large.",
 	})
 	RowsMatchedByGuess = define(topicRecords, &Kind{
@@ -45,7 +47,8 @@ var (
 	})
 	RowsMaybeShifted = define(topicRecords, &Kind{
 		Name:         "rows-maybe-shifted",
-		Severity:     Critical,
+		Severity:     Warning,
+		Default:      Fail,
 		Meaning:      "A program was interrupted before the order of its rows could be checked, so rows may be on the wrong records.",
 		Remedy:       "run the job with --fresh",
 		PythonRemedy: "run the job with fresh=True",

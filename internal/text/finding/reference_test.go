@@ -84,11 +84,11 @@ func TestRowsAreWellFormed(t *testing.T) {
 	nameRE := regexp.MustCompile(`^[a-z0-9]+(-[a-z0-9]+)*$`)
 	for _, kind := range Kinds() {
 		for rule, holds := range map[string]bool{
-			"its name is in kebab case":   nameRE.MatchString(kind.Name) && kind.Name != AllKinds,
-			"it has a severity":           slices.Contains([]string{Info, Warning, Critical}, kind.Severity),
-			"its meaning is a sentence":   strings.HasSuffix(kind.Meaning, "."),
-			"defaults reach only jobs":    kind.Default == "" || !kind.IsOutsideJobs,
-			"only what is critical fails": kind.Default != Fail || kind.Severity == Critical,
+			"its name is in kebab case": nameRE.MatchString(kind.Name) && kind.Name != AllKinds,
+			"it has a severity":         slices.Contains([]string{Info, Warning, Critical}, kind.Severity),
+			"its meaning is a sentence": strings.HasSuffix(kind.Meaning, "."),
+			"defaults reach only jobs":  kind.Default == "" || !kind.IsOutsideJobs,
+			"no hint fails":             kind.Default != Fail || kind.Severity == Warning,
 		} {
 			if !holds {
 				t.Errorf("%s: want that %s", kind.Name, rule)

@@ -63,6 +63,16 @@ func findAction(rules *volleyv1.WarningRules, name string) (_ Action, isNamed bo
 	return Warn, slices.Contains(rules.GetWarn(), name)
 }
 
+// FirstError returns the first finding that the rules make an error, or nil.
+func FirstError(rules *volleyv1.WarningRules, list []*volleyv1.Finding) *volleyv1.Finding {
+	for _, f := range list {
+		if ActionFor(rules, f) == Fail {
+			return f
+		}
+	}
+	return nil
+}
+
 // ApplyRules returns the list without what the rules ignore, and with the severity Error where they say so.
 func ApplyRules(rules *volleyv1.WarningRules, list []*volleyv1.Finding) (kept []*volleyv1.Finding) {
 	for _, f := range list {
