@@ -101,6 +101,10 @@ type warmRun struct {
 	// value for each.
 	stopReason atomic.Pointer[string]
 	stopNews   chan struct{}
+	// answered are the queues that the session has given back, and whose tasks wait for the program's files.
+	answered []*warm.Queue
+	// awaitsExit: the current process was told to end, so that those files become whole.
+	awaitsExit bool
 }
 
 // processEnd is why a process ended during a task.
@@ -142,6 +146,16 @@ func (e *processEnd) failure() Result {
 	if e.isClean() {
 		r.Outcome = volleyv1.Outcome_OUTCOME_FAILED
 	}
+	return r
+}
+
+// afterLastAnswer is the result of the tasks that have only waited for the exit. line is the last of its standard error.
+func (e *processEnd) afterLastAnswer(line string) Result {
+	if e.isClean() {
+		return Result{}
+	}
+	r := e.failure()
+	r.Reason = e.explain("the program did not exit in order, so the files that it was still writing may be cut", line)
 	return r
 }
 
@@ -216,6 +230,11 @@ func (x *warmRun) settleTasks(end *processEnd, isNew bool) {
 	}
 	tasks.seq, x.slot.lastWarmEnd = max(tasks.seq, end.Seq), end.describe()
 	line := tasks.oldest().lastErrorLine()
+	if x.awaitsExit {
+		x.slot.lastWarmEnd = warmEnd{cause: "it had to exit, so that its files are whole"}
+		tasks.endAll(end.afterLastAnswer(line))
+		return
+	}
 	rowsCount := end.status.Wrong == nil && !end.droppedRows
 	tasks.end(func(t *warmTask) bool { return t.queue.Err() != nil || rowsCount && t.hasEnded() }, Result{})
 	wasStopped := x.stopReason.Load() != nil
@@ -372,7 +391,15 @@ func (x *warmRun) turnOverTasks(w *WarmProgram) time.Duration {
 		if st.Wrong != nil || x.stopReason.Load() != nil {
 			return forever
 		}
-		x.tasks.endQueues(w.session.TakeEnded())
+		x.answered = append(x.answered, w.session.TakeEnded()...)
+		if x.waitsForFiles(w) {
+			if wait := x.drawOrEndProgram(w); wait > 0 {
+				return wait
+			}
+			continue
+		}
+		x.tasks.endQueues(x.answered)
+		x.answered = nil
 		if len(x.tasks.open) == 0 || x.tasks.overlap == nil {
 			return forever
 		}
@@ -395,6 +422,38 @@ func (x *warmRun) turnOverTasks(w *WarmProgram) time.Duration {
 			return forever
 		}
 	}
+}
+
+// waitsForFiles reports whether all open tasks are answered by a program whose files are not whole yet.
+func (x *warmRun) waitsForFiles(w *WarmProgram) bool {
+	hasError := func(q *warm.Queue) bool { return q.Err() != nil }
+	if len(x.answered) < len(x.tasks.open) || slices.ContainsFunc(x.answered, hasError) {
+		return false
+	}
+	return w.session.Status().Writers != warm.Writers{} // an earlier status may be from before the last answer
+}
+
+// drawOrEndProgram opens a further task, which will get the unfinished files: that saves loading a model again. If there
+// is none, or a file that looks finished may still change, it tells the program to end. It returns for how long nothing
+// is left to do.
+func (x *warmRun) drawOrEndProgram(w *WarmProgram) time.Duration {
+	mayChangeClosedFile := w.session.Status().Writers.WritesLater && w.written.hasNewClosedFile(&w.exec, x.tasks.oldest().mapTask)
+	if x.tasks.overlap != nil && !mayChangeClosedFile {
+		next, wait := x.tasks.overlap.Draw()
+		if next != nil {
+			if t := x.tasks.add(next); t != nil {
+				x.attach(t, w)
+			}
+			return 0
+		}
+		if wait > 0 {
+			return wait
+		}
+	}
+	x.awaitsExit = true
+	w.Dismiss()
+	w.session.End()
+	return forever
 }
 
 // awaitLastPart lets a program that is to be stopped save what it has computed.
@@ -443,6 +502,8 @@ func (x *warmRun) awaitFiles(w *WarmProgram) {
 func (x *warmRun) serveWithProcess(w *WarmProgram) *processEnd {
 	s := x.slot
 	x.stopReason.Store(nil)
+	x.answered = nil
+	x.awaitsExit = false
 	x.tasks.beginDevices(w)
 	for _, t := range x.tasks.open {
 		x.attach(t, w)
@@ -462,7 +523,8 @@ func (x *warmRun) serveWithProcess(w *WarmProgram) *processEnd {
 	}
 	for {
 		nextTurn := forever
-		if !x.lines && !stopping && !isClosed(w.exited) {
+		isEnding := stopping || x.awaitsExit
+		if !x.lines && !isEnding && !isClosed(w.exited) {
 			nextTurn = x.turnOverTasks(w)
 		}
 		if len(x.tasks.open) == 0 {

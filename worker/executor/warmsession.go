@@ -13,7 +13,7 @@ import (
 // setUpSession tells a program which lines it may send, and has its parts staged. The command must have been built.
 // Nothing of t is kept, since the process outlives it.
 func (s *Slot) setUpSession(w *WarmProgram, t *Task) {
-	s.spec.Env = append(slices.Clip(s.spec.Env), warm.ProtocolVariable, warm.WarningsVariable, warm.FilesVariable, warm.AgainVariable)
+	s.spec.Env = append(slices.Clip(s.spec.Env), warm.ProtocolVariable, warm.WarningsVariable, warm.FilesVariable, warm.AgainVariable, warm.WritersVariable)
 	if t.UsesProxy() {
 		s.spec.Env = append(s.spec.Env, warm.ReplayVariable)
 	}

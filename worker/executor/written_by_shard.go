@@ -145,6 +145,17 @@ func (f *warmFiles) collect(c *execution, m *mapTask, r *Result) {
 	}
 }
 
+// hasNewClosedFile reports whether a task that ends now, beside others, would get a file that no task has got yet.
+func (f *warmFiles) hasNewClosedFile(c *execution, m *mapTask) bool {
+	if !c.ownDir || !m.task.Spec.GetKeepsWritten() {
+		return false
+	}
+	found := newWritten(m.slot, c, m.task).List(1, func(file outputfiles.WrittenFile) bool {
+		return f.byPath[file.Path].stamp != statcache.StampOf(file.Info) && !filewriters.ExistAt(filepath.Join(c.attemptDir, file.Path))
+	})
+	return len(found) > 0
+}
+
 // close is called when the program has ended. What it has written since its last task stays in the directory.
 func (f *warmFiles) close(s *Slot, c *execution) {
 	for len(f.open) > 0 {

@@ -48,6 +48,11 @@
 //	program  {"again": [17, 256], "after": "KeyError: 1"}
 //	worker   {"again": true}
 //
+// With [WritersVariable], a program says before an answer that files are whole only when it has exited: see [Writers].
+// The last of its tasks then ends only after its exit, and fails if that does:
+//
+//	program  {"leftOpen": true, "writesLater": false}
+//
 // Members may share a line, and apply in the order times, rows, done, computed, split, part, again, next.
 //
 // A record is held, then computed, then being staged, and only then done. When a process ends, what it held is suspect,

@@ -22,8 +22,11 @@ const WarningsVariable = "VOLLEY_SERVE_WARNINGS=1"
 // FilesVariable tells a program that it may ask for pieces of "files".
 const FilesVariable = "VOLLEY_SERVE_FILES=1"
 
+// WritersVariable tells a program that it may send "leftOpen" and "writesLater".
+const WritersVariable = "VOLLEY_SERVE_WRITERS=1"
+
 // protocolKeys are the keys of a request, for messages.
-const protocolKeys = `"next", "first", "rows", "done", "references", "values", "files", "computed", "part", "split", "again", "after", "times" or "warning"`
+const protocolKeys = `"next", "first", "rows", "done", "references", "values", "files", "computed", "part", "split", "again", "after", "times", "warning", "leftOpen" or "writesLater"`
 
 // answer is what a program says about one record.
 type answer struct {
@@ -96,6 +99,7 @@ type request struct {
 	split              *split
 	times              StageTimes
 	warning            string
+	writers            Writers
 	scan               scanner
 }
 
@@ -108,7 +112,7 @@ type split struct {
 // isBatchKey reports whether parseBatchMember reads a key.
 func isBatchKey(key string) bool {
 	switch key {
-	case "references", "values", "files", "computed", "part", "split", "again", "after", "times", "warning":
+	case "references", "values", "files", "computed", "part", "split", "again", "after", "times", "warning", "leftOpen", "writesLater":
 		return true
 	}
 	return false
@@ -126,6 +130,10 @@ func (r *request) parseBatchMember(key string) (ok bool, err error) {
 		r.values, err = parseBool(key, value)
 	case key == "files":
 		r.files, err = parseBool(key, value)
+	case key == "leftOpen":
+		r.writers.LeftOpen, err = parseBool(key, value)
+	case key == "writesLater":
+		r.writers.WritesLater, err = parseBool(key, value)
 	case key == "times":
 		r.times, err = parseStageTimes(value)
 	case key == "warning":
@@ -176,6 +184,7 @@ func (r *request) parse(line []byte) (ours bool, err error) {
 	r.files = false
 	r.references, r.values, r.computed, r.part, r.split, r.times = false, false, nil, nil, nil, StageTimes{}
 	r.warning = ""
+	r.writers = Writers{}
 	r.again = nil
 	r.after = ""
 	if !s.Consume('{') {

@@ -59,6 +59,15 @@ type Status struct {
 	Idle bool
 	// MidLineSince is since when the worker waits for the rest of a line on the socket; zero: it does not.
 	MidLineSince time.Time
+	Writers      Writers
+}
+
+// Writers is what a program has ever said about files that are whole only when it has exited.
+type Writers struct {
+	// LeftOpen: it has answered while it had a file open for writing.
+	LeftOpen bool
+	// WritesLater: it has a thread or an exit handler that may also change a file which is closed now.
+	WritesLater bool
 }
 
 // news is what of a Status makes Changed fire when it becomes true.
@@ -99,6 +108,7 @@ type Session struct {
 	shortage              shortage    // of the first ask
 	items                 []item      // scratch of handOut
 
+	writers     Writers
 	judge       failureJudge
 	longestWait longestWait
 
@@ -177,6 +187,7 @@ func (s *Session) Status() Status {
 		st.Ended = len(s.endedQueues) == len(s.queues)
 		st.Idle = s.usesSocket && !st.Ended && st.Holds+st.Computed == 0 && len(s.asks) == 0
 	}
+	st.Writers = s.writers
 	st.Spoilt = st.Holds == 0 && s.judge.seemsSpoilt()
 	if st.Holds > 0 && len(s.queues) > 1 {
 		st.Since = s.longestWait.update(&s.ids, s.since)
@@ -247,6 +258,8 @@ func (s *Session) Accept(conn net.Conn) *Conn { return newConn(s, conn) }
 func (s *Session) serveRequest(c *Conn, r *request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.writers.LeftOpen = s.writers.LeftOpen || r.writers.LeftOpen
+	s.writers.WritesLater = s.writers.WritesLater || r.writers.WritesLater
 	if err := s.acceptAnswers(c, r); err != nil {
 		s.rejectLocked(c, err)
 		return
