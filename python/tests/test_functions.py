@@ -5,6 +5,7 @@ import asyncio
 import concurrent.futures
 import dataclasses
 import datetime
+import functools
 import json
 import os
 import re
@@ -173,17 +174,28 @@ def test_misspelt_metric_is_explained():
     assert "best-column-empty" in str(caught[0].message)
 
 
-def test_abandoned_jobs_are_reported(capfd):
-    run_script("""
-import signal, volley
-volley.map(lambda x: signal.pause(), [1])
-def wait(x): signal.pause()
-unread = volley.map(wait, [1])
-volley.sweep(lambda x: signal.pause(), {"x": [1]})
-""")
-    printed = capfd.readouterr().err
-    assert "nothing reads its results" in printed and "call wait()" in printed
-    assert printed.count("job-not-awaited") == 3
+def test_script_waits_at_its_end_for_jobs_that_nothing_has_read():
+    script = """
+import pathlib, volley
+def write(name): pathlib.Path(name + ".txt").write_text(name)
+volley.map(write, ["a"])
+volley.sweep(write, {"name": ["b"]})
+"""
+    run_script(script)
+    assert sorted(path.read_text() for path in Path().glob("*.txt")) == ["a", "b"]
+    failed = subprocess.run([sys.executable, "-c", "import volley; volley.map(int, ['x'])"], capture_output=True, text=True)
+    assert failed.returncode == 1 and "ValueError" in failed.stderr
+
+
+def test_partial_of_a_class_is_made_once():
+    class Scale:
+        def __init__(self, factor):
+            self.factor = factor
+
+        def __call__(self, n):
+            return self.factor * n
+
+    assert list(volley.map(functools.partial(Scale, 3), [1, 2])) == [3, 6]
 
 
 def test_task_can_pickle_what_the_script_defines():

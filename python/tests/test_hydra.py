@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 import os
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -120,13 +119,8 @@ hydra.main(version_base="1.3")(lambda config: os.mkdir(config.root + "/seen"))()
     assert Path("fresh/seen").exists()
 
 
-def test_variables_and_warnings_of_the_launcher(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_variables_reach_the_runs(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SIZE", "huge")
-    overrides = ("net.size.name=${oc.env:SIZE}", "+hydra.launcher.warnings.script-variables-not-passed=error")
-    refused = run_app(*overrides, "+hydra.launcher.job.shellEnv=false")
-    assert refused.returncode == 1
-    assert "VolleyError: tasks do not get" in refused.stderr
-    shutil.rmtree("src")
-    ended = run_app(*overrides, "hydra.launcher.edition=2027")
+    ended = run_app("net.size.name=${oc.env:SIZE}", "+hydra.launcher.warnings.all=error", "hydra.launcher.edition=2027")
     assert (ended.returncode, ended.stderr) == (0, "")
     assert [path.read_text() for path in Path("multirun").rglob("model.txt")] == ["huge"]

@@ -340,7 +340,7 @@ def test_damage_has_one_status_wherever_it_is_found(project):
 @pytest.mark.parametrize("action", ["ignore", "error"])
 def test_rule_for_all_warnings_accepts_no_damage(project, action):
     project.add_shards(6)
-    project.rules = {"all": action, "script-variables-not-passed": "ignore"}
+    project.rules = {"all": action}
     project.bucket.put("105.tar", project.bucket.objects["105.tar"][0][:1700])
     project.run(status=1, errors="skip", columns=["__key__", "jpg"])
     assert "105.tar" in project.errors

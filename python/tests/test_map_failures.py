@@ -164,7 +164,7 @@ class Model:
     [
         (len, "images/*.jpg", None, "characters"),
         (len, type("DatasetDict", (dict,), {})(test=[]), None, "items['test']"),
-        (functools.partial(Model, device="cpu"), [1], None, "class-never-called"),
+        (functools.partial(Model, device="cpu"), ["a"], 32, "function-expects-batches"),
         (Model, ["a"], 32, "function-expects-batches"),
         (lambda x: [len(one) for one in x], ["a"], 32, "batch=32"),
         (lambda x: sum(len(one) for one in x), ["a"], 32, "batch=32"),

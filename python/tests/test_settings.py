@@ -2,6 +2,7 @@
 """Tasks see the state of the script's modules, and values that pickle would change."""
 
 import importlib
+import os
 import random
 import subprocess
 import sys
@@ -11,9 +12,11 @@ from pathlib import Path
 import numpy
 import pytest
 
+import volley
 from volley._pickling import dumps, loads
 from volley._settings import find_settings
-from volley._sources import warn_of_environment
+from volley._variables import list_passed_variables
+from volley._warnings import WarningLog
 
 CONFIG = """
 import argparse, os, threading
@@ -65,8 +68,7 @@ for reused in 0, 1:
     assert [model.read()] == list(volley.map(model.read, [0]))
     assert volley.job("read").progress.reused == reused
 """
-    warned = [line for line in run_script(script).splitlines() if "Warning" in line]
-    assert warned and all("the changes to config._loaded_by: " in line for line in warned)
+    assert "Warning" not in run_script(script)
 
 
 GUARDED = "def change(new):\n    global X\n    if new != X: X = new\n"
@@ -81,6 +83,7 @@ class DataFrame:
     def items(self): return [("rate", self.rate)]
 """
 ON_FIRST_USE = "def load():\n    global X, done\n    if not done: X, done = 5, True\n"
+MEMO = "import threading\nX = {}\ndef load(key):\n    if key not in X: X[key] = threading.Lock()\n"
 
 
 @pytest.mark.quick
@@ -90,36 +93,74 @@ ON_FIRST_USE = "def load():\n    global X, done\n    if not done: X, done = 5, T
         ("X = 1\n" + GUARDED, "change(10)", {"X"}, ""),
         ("X = None\n" + GUARDED, "change(10)", {"X"}, ""),
         ("X, done = 1, False\n" + ON_FIRST_USE, "load()", {"X", "done"}, ""),
-        ("X, done = None, False\n" + ON_FIRST_USE, "load(); Y = 2", {"Y"}, "tuned.X, tuned.done"),
+        ("X, done = None, False\n" + ON_FIRST_USE, "load(); Y = 2", {"Y"}, ""),
+        (MEMO, "load(1); Y = 2", {"Y"}, ""),
         ("X, done = None, False\n" + ON_FIRST_USE + GUARDED, "change(10)", {"X"}, ""),
-        ("import threading\nX = None\n" + GUARDED, "change(threading.Lock()); Y = 2", {"Y"}, "tuned.X"),
+        ("import threading\nX = None\n" + GUARDED, "change(threading.Lock()); Y = 2", {"Y"}, ""),
+        ("import threading\nX = 1\n" + GUARDED, "change(threading.Lock())", set(), "tuned.X"),
         ("import numpy\nX, Y = numpy.ones(2), numpy.ones(2)", "X[0] = 2", {"X"}, ""),
         ("import numpy\nX, Y = numpy.ones((500, 500)).T, numpy.ones(250_000)", "X[-1, -1] = 2", {"X"}, ""),
-        ("import numpy\nX = numpy.ones(1_300_000)", "X[-1] = 2; Y = 2", {"Y"}, "tuned.X"),
+        ("import numpy\nX = numpy.ones(1_300_000)", "X[-1] = 2; Y = 2", {"Y"}, ""),
+        ("import numpy\nX = numpy.ones(1_300_000)\ndef read(): return X", "X[-1] = 2", set(), "tuned.X"),
         (TABLE + "X, Y = DataFrame(), DataFrame()", "X.rate.values[0] = 2; Y.cache = 1", {"X"}, ""),
         ("class Key: __str__ = None\nX = {Key(): 1}", "Y = 2", {"Y"}, ""),
-        ("def scale(): pass", "scale.factor = 2; Y = 2", {"Y"}, "tuned.scale"),
-        (CLOSURE + "change = make(1)", "change(2)", set(), "tuned.change"),
-        (CLOSURE + "change = make([1])", "change([2])", set(), "tuned.change"),
+        ("def scale(): pass", "scale.factor = 2; Y = 2", {"scale", "Y"}, ""),
+        (CLOSURE + "change = make(1)", "change(2)", {"change"}, ""),
+        (CLOSURE + "change = make([1])", "change([2])", {"change"}, ""),
         (CLOSURE + "change = None\nX = {'a': {'b': [1]}}\nchange = make(X['a']['b'])", "change([2])", {"X"}, ""),
         ("class Options: __slots__ = ['rate']\nX, Y = Options(), Options()", "X.rate = 2", {"X"}, ""),
     ],
 )
-def test_change_is_sent_or_named(source, change, sent, named, monkeypatch, recwarn):
+def test_change_is_sent_or_refused(source, change, sent, named, monkeypatch):
     Path("tuned.py").write_text(source)
     monkeypatch.syspath_prepend(Path.cwd())
     try:
         exec(change, vars(importlib.import_module("tuned")))
-        assert {place[1] for place in find_settings(["tuned"], {})} == sent
+        if named:
+            with WarningLog("ignore").collect(), pytest.raises(volley.VolleyError, match=rf"changes to {named}: .*module-changes-not-sent"):
+                find_settings(["tuned"], {}, ())
+        with WarningLog({"module-changes-not-sent": "ignore"} if named else None).collect():
+            assert {place[1] for place in find_settings(["tuned"], {}, ())} == sent
     finally:
         del sys.modules["tuned"]
-    assert [str(warning.message).split(":")[0] for warning in recwarn] == [f"tasks do not see the changes to {named}"] * bool(named)
-    assert all("module-changes-not-sent" in str(warning.message) for warning in recwarn)
 
 
-def test_change_before_the_import_of_volley_is_named():
-    script = "import config\nconfig.settings.lr = 2\nfrom volley._settings import find_settings\nfind_settings(['config'], {})"
-    assert "config.settings before `import volley`" in run_script(script)
+def test_changes_before_the_import_of_volley_and_in_closures_travel():
+    Path("counter.py").write_text(CLOSURE.replace("+= more", "+= more\n        return total") + "add = make(1)")
+    script = """
+import config
+config.settings.lr = 2
+config.OPTIONS["net"].update(depth=3)
+config.set_mode(4)
+import volley, counter, model
+counter.add(5)
+assert list(volley.map(lambda _: (model.read(), counter.add(0)), [0])) == [(model.read(), 6)]
+"""
+    assert run_script(script) == ""
+
+
+def test_state_of_the_interpreter_and_of_libraries_travels():
+    script = """
+import decimal, sys, numpy, volley
+def read(_=0):
+    return str(decimal.Decimal("0.125").quantize(decimal.Decimal("0.01"))), numpy.geterr()["divide"], sys.getrecursionlimit()
+assert list(volley.map(read, [0])) == [("0.12", "warn", 1000)]
+with volley.Executor(1) as pool:
+    with decimal.localcontext(decimal.Context(rounding=decimal.ROUND_HALF_UP)), numpy.errstate(divide="raise"):
+        sys.setrecursionlimit(5000)
+        assert [*volley.map(read, [0]), pool.submit(read).result()] == [("0.13", "raise", 5000)] * 2
+    assert pool.submit(read).result() == read()
+assert volley.map(read, [0], dry_run=True).done == 1
+"""
+    run_script(script)
+
+
+def test_packages_on_pythonpath_reach_tasks(tmp_path_factory, monkeypatch):
+    packages = tmp_path_factory.mktemp("other") / "site-packages"
+    packages.mkdir()
+    (packages / "extra.py").write_text("def double(n): return 2 * n")
+    monkeypatch.setenv("PYTHONPATH", os.pathsep.join([os.environ["PYTHONPATH"], str(packages)]))
+    run_script("import volley, extra\nassert list(volley.map(extra.double, [2])) == [4]")
 
 
 def test_executor_follows_the_script():
@@ -132,6 +173,10 @@ def change():
     return config.OPTIONS["old"]
 with volley.Executor(1) as pool:
     assert pool.submit(os.getenv, "COLOR").result() == "red"
+    os.environ["COLOR"] = "blue"
+    assert pool.submit(os.getenv, "COLOR").result() == "blue"
+    del os.environ["COLOR"]
+    assert pool.submit(os.getenv, "COLOR").result() is None
     assert pool.submit(change).result() == 7
     for config.RATE in 2, 1:
         assert pool.submit(model.read).result() == model.read()
@@ -145,27 +190,26 @@ with volley.Executor(1, initializer=config.set_mode, initargs=[3]) as pool:
     assert pool.submit(lambda: config._mode).result() == 3
 config.guard = threading.Lock()
 volley.Executor(1, initializer=config.load)
+error = volley.Executor(1).submit(lambda: config.guard).exception()
+assert "do not see the changes to config.guard" in str(error), error
 """
-    assert "do not see the changes to config._loaded_by, config._mode, config.guard" in run_script(script)
+    run_script(script)
 
 
-def test_environment_that_is_read_but_not_passed_is_named(monkeypatch):
-    for name in "A", "B", "C", "HF_HOME":
-        monkeypatch.setenv(name, "1")
-    with pytest.warns(UserWarning, match=r"passEnv=\['A', 'B'\]") as caught:
-        warn_of_environment(
-            "getenv('A') ${oc.env:B,1} environ['C'] environ.get('HOME') getenv('NOT_SET') getenv('HF_HOME')",
-            [],
-            {"secrets": ["C"], "passEnv": ["HF_*"], "shellEnv": False},
-        )
-    assert "script-variables-not-passed" in str(caught[0].message)
+@pytest.mark.quick
+def test_variables_that_are_read_go_to_other_machines_unless_they_look_secret(monkeypatch):
+    values = {"A": "1", "B": "meta/model-8B", "C": "1", "HF_X": "1", "API_KEY": "1", "DB": "pg://me:pw@host", "HOOK": "a1" * 12}
+    for name, value in values.items():
+        monkeypatch.setenv(name, value)
+    text = "${oc.env:B,1} environ['C'] environ.get('HOME') " + " ".join(f"getenv('{name}')" for name in [*values, "NOT_SET"])
+    keys = {"secrets": ["C"], "passEnv": ["HF_*"], "on": "ssh:gpu1"}
+    assert list_passed_variables(text, [], keys) == ["HF_*", "A", "B"]
+    assert list_passed_variables(text, [], keys | {"shellEnv": False}) == ["HF_*"]
 
 
-def test_random_state_is_not_copied_silently():
-    for function in random.random, random.randint, numpy.random.rand:
+def test_functions_of_global_generators_travel_by_name():
+    for function in random.random, random.randint, random.seed, numpy.random.rand:
         assert loads(dumps(function)) is function
-    with pytest.warns(UserWarning, match="random-generator-copied"):
-        find_settings([], {"rng": numpy.random.default_rng()})
 
 
 def test_module_of_its_own_class_travels_by_name(monkeypatch):

@@ -191,9 +191,9 @@ def test_own_warning_is_stored_with_the_job(capsys: pytest.CaptureFixture[str]) 
         ("no-items", {"no-items": "ignore", "all": "error"}, []),
         ("no-items", {"ignore": ["no-items"]}, []),
         ("no-items", "error", ["error"]),
-        ("pool-needs-wait", "error", ["info"]),
-        ("pool-needs-wait", None, ["info"]),
-        ("limit-outside-task", "ignore", ["warning"]),
+        ("module-changes-not-sent", "ignore", ["error"]),
+        ("module-changes-not-sent", {"module-changes-not-sent": "warn"}, ["warning"]),
+        ("best-column-empty", "ignore", ["warning"]),
     ],
 )
 def test_own_warnings_obey_the_rules(kind: str, rules: Any, severities: list[str]) -> None:
@@ -218,8 +218,9 @@ def test_bad_rules(arguments: dict[str, Any]) -> None:
 
 
 @pytest.mark.quick
+@pytest.mark.filterwarnings("error")
 def test_limit_outside_a_task() -> None:
-    with pytest.warns(UserWarning, match="limit-outside-task"), volley.limit("api"):
+    with volley.limit("api"):
         pass
 
 
@@ -236,41 +237,42 @@ def test_large_function() -> None:
     assert os.listdir() == []
 
 
-def test_late_import() -> None:
-    Path("config.py").write_text("options = dict(rate=1)\n")
-    script = "import config\nconfig.options['rate'] = 2\nimport volley\nvolley.Executor(initializer=lambda: config.options)"
-    Path("late.py").write_text(script)
-    assert "volley-imported-late" in subprocess.run([sys.executable, "late.py"], capture_output=True, text=True, check=True).stderr
-
-
 def test_transform_of_a_dataset(monkeypatch: pytest.MonkeyPatch) -> None:
     from volley._batches.source_tables import _read_hugging_face
 
     monkeypatch.setitem(sys.modules, "datasets.table", types.SimpleNamespace(embed_table_storage=None))
-    stream = type("Stream", (list,), {"format": {"type": "custom"}, "features": None})([{"n": 1}])
-    with pytest.warns(UserWarning, match="transform-not-applied"):
-        list(_read_hugging_face(stream, None))
+    stream = type("Stream", (list,), {"format": {"type": "custom"}, "features": {"stored": None}})([{"n": 1}])
+    assert [chunk.to_pylist() for chunk in _read_hugging_face(stream, None)] == [[{"n": 1}]]
 
 
 def test_caught_failure_of_a_trial() -> None:
     import optuna
 
-    with pytest.warns(UserWarning, match="trial-failed"):
-        volley.optimize(optuna.create_study(), lambda: 1 / 0, {}, trials=1, workers=1, catch=(ZeroDivisionError,))
+    study = optuna.create_study()
+    volley.optimize(study, lambda: 1 / 0, {}, trials=1, workers=1, catch=(ZeroDivisionError,))
+    assert study.trials[0].state.name == "FAIL"
     with pytest.raises(volley.VolleyError, match="pruner-unused"):
         study = optuna.create_study(pruner=optuna.pruners.HyperbandPruner())
         volley.optimize(study, lambda: 1, {}, trials=1, workers=1, catch=(Exception,), warnings="error")
 
 
-def test_submit_to_a_pool_of_the_folder() -> None:
-    run_command("pool", "create", "spare", "command", "--start=true", "--list=true", "--end=true", "--join=127.0.0.1")
-    assert "pool-needs-wait" in list_kinds(volley.job(volley.submit({"run": "true"}, on="spare").id).warnings)
-
-
-def test_failure_that_no_task_shows() -> None:
+def test_failure_that_no_task_shows(capsys: pytest.CaptureFixture[str]) -> None:
     blocks_table = f"rm -rf {os.getcwd()}/rows; touch {os.getcwd()}/rows"
-    job = volley.run({"run": blocks_table, "array": 2, "results": {"to": "rows"}}, check=False)
-    assert "job-failure-not-checked" in list_kinds(job.warnings)
+    keys = {"run": blocks_table, "array": 2, "results": {"to": "rows"}}
+    with pytest.raises(volley.JobFailed) as failed:
+        volley._job.start(keys).results()
+    assert len(failed.value.job.results()) == 2
+    os.remove("rows")
+    volley.run(keys, check=False, fresh=True)
+    assert "has failed: " in capsys.readouterr().err
+
+
+def test_task_that_fails_for_a_warning_names_it() -> None:
+    with pytest.raises(volley.JobFailed, match="file-not-in-outputs"):
+        job = {"run": "touch a.txt b.txt", "outputs": {"files": ["a.txt"], "written": False}}
+        volley.run(job, warnings={"file-not-in-outputs": "error"})
+    with pytest.raises(volley.JobFailed, match="files-left-behind"):
+        list(volley.map(lambda name: Path(name).touch(), ["c.txt"], outputs={"written": False}, warnings={"files-left-behind": "error"}))
 
 
 def test_edition_is_accepted_and_changes_nothing() -> None:

@@ -28,6 +28,7 @@ from ._finding import Severity
 
 class Kind(NamedTuple):
     severity: Severity
+    is_error: bool
     is_outside_jobs: bool
     separator: str
     remedy: str
@@ -43,10 +44,10 @@ func TestPythonHasTheKindsOfTheTable(t *testing.T) {
 	var rows strings.Builder
 	for _, k := range finding.Kinds() {
 		if k.Topic == finding.TopicPython || k == finding.RecordsSkipped { // workers report that too
-			if k.Default != "" {
-				t.Errorf("%s has a default rule, which the Python package does not apply", k.Name)
+			if k.Default != "" && k.Default != finding.Fail {
+				t.Errorf("%s has a default rule which the Python package does not apply", k.Name)
 			}
-			fmt.Fprintf(&rows, "    %q: Kind(%q, %s, %q, %q),\n", k.Name, k.Severity,
+			fmt.Fprintf(&rows, "    %q: Kind(%q, %s, %s, %q, %q),\n", k.Name, k.Severity, booleans[k.Default == finding.Fail],
 				booleans[k.IsOutsideJobs], cmp.Or(k.Separator, "; "), cmp.Or(k.FunctionRemedy, k.PythonRemedy, k.Remedy))
 		}
 	}

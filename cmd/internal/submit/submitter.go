@@ -243,9 +243,6 @@ func (s *Submitter) warnOfMistakes(ctx context.Context, j *Job) {
 		}
 	}
 	j.AddWarnings(s.queueWarnings[queue])
-	if j.Reuses() {
-		j.AddWarnings(warnOfResultsInTaskFolder(j.Spec, j.options.StateDir))
-	}
 	s.prepared[j.Spec.GetName()] = j.Spec
 }
 

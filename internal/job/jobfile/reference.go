@@ -104,6 +104,7 @@ var taskVariables = []section{
 		{key: "VOLLEY_SERVE_REPLAY", doc: "map with serve: 1 if the program's requests pass the worker, which replays their answers."},
 		{key: "VOLLEY_SERVE_FILES", doc: "map with serve: 1 if the program may ask the worker to read small files for it."},
 		{key: "VOLLEY_SERVE_WARNINGS", doc: "map with serve: 1 if the program may send a warning for the summary."},
+		{key: "VOLLEY_SERVE_WRITERS", doc: "map with serve: 1 if the program may say that its files are whole only after its exit."},
 		{key: "VOLLEY_RECORDS", doc: "map with shard: the file with the records of the task."},
 		{key: "VOLLEY_RESULTS", doc: "map: the file to which the task writes a JSON object a line, a row for each record. In the task's own directory it is results.jsonl."},
 		{key: "VOLLEY_PART, VOLLEY_PARTS_DIR", doc: "map with results.writer: tasks: the Parquet file to which a task writes the rows of its shard, and the folder for the parts of a warm program."},

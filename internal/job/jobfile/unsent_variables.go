@@ -85,7 +85,7 @@ func isMadeByPython(command string) bool {
 
 // findUnsentVariables returns the variables of the shell that the job reads and does not name, and who reads each.
 func findUnsentVariables(o Options, spec *volleyv1.JobSpec, texts []programText) (names, described []string) {
-	// The Python package has its own warning for what the code of a function reads, and so has its launcher for Hydra.
+	// The Python package passes what the code of a function reads, and so does its launcher for Hydra.
 	isFromPython := isMadeByPython(texts[0].text)
 	unsent := slices.DeleteFunc(shellVariables(o), func(name string) bool {
 		isOfGroup := func(g *volleyv1.NodeGroup) bool { return hasVariable(&volleyv1.JobSpec{Env: g.GetEnv()}, name) }

@@ -71,13 +71,6 @@ var (
 		Severity: Info,
 		Meaning:  "An input cannot be sent, so nodes need it at the same path.",
 	})
-	ResultsInTaskFolder = define(topicRunning, &Kind{
-		Name:      "results-in-task-folder",
-		Severity:  Warning,
-		Meaning:   "A task submits a job whose results lie in the task's own folder, where no later task finds them.",
-		Remedy:    "name a place outside it, such as below $VOLLEY_SUBMIT_DIR",
-		Separator: ": ",
-	})
 	NeedlessRepeat = define(topicRunning, &Kind{
 		Name:     "needless-repeat",
 		Severity: Info,

@@ -35,9 +35,10 @@ from ._pickling import RemoteError, Uses, dumps, dumps_for_node
 from ._progress import print_message
 from ._project_paths import call_with_moved_paths
 from ._sending import Shipment, scratch_folder, to_job_keys
-from ._settings import attach_settings, find_settings, follow_script
-from ._snapshots import reloads, watch_modules
+from ._settings import Deferred, attach_settings, find_process_settings, find_settings, follow_script
+from ._snapshots import Absent, Place, reloads, watch_modules
 from ._sources import find_sources
+from ._streams import Draws, Streams
 from ._warnings import Rules, WarningLog
 from ._worker import run_chunk, run_remote_call, unpack_outcome
 
@@ -47,6 +48,8 @@ T = TypeVar("T")
 # An Executor without calls gives its resources back after this time, or the script's other jobs would wait for ever.
 _IDLE_SECONDS = 5
 _POLL_SECONDS = 0.05
+# How long a process may take for its exit handlers and writer threads, once the Executor has no more calls.
+_EXIT_SECONDS = 600
 _MAX_RESTARTS = 99
 _OUTCOME_FILE = "volley-outcome.pickle"
 # These apply to a task, so each call needs its own.
@@ -81,7 +84,11 @@ class Executor(concurrent.futures.Executor):
         uses = Uses(self._initializer)
         self._log = WarningLog(warnings)
         with self._log.collect():
-            self._initializer_data = dumps_for_node(attach_settings(self._initializer, find_settings(uses.modules, uses.variables)))
+            settings = find_settings(uses.modules, uses.variables, uses.modules)
+        streams = _find_draws(self._initializer, uses).streams
+        self._initializer_data = dumps_for_node(attach_settings(functools.partial(streams.run_initializer, self._initializer), settings))
+        self._environment = _read_environment()
+        self._changed_variables: set[str] = set()  # also those that were changed back: a process may have started meanwhile
         self._initialized_modules = find_sources(uses.modules)  # calls leave these as the initializer has
         self._compared_modules: set[str] = set()  # their large values are compared only for the first call
         self._needs = {"name": "executor", **needs, "reuse": False}
@@ -111,12 +118,18 @@ class Executor(concurrent.futures.Executor):
         try:
             bound = functools.partial(fn, *args, **kwargs)
             uses = Uses(bound)
+            is_compared = uses.modules <= self._compared_modules
             with self._log.collect():
-                settings = find_settings(uses.modules, uses.variables, self._initialized_modules, uses.modules <= self._compared_modules)
+                settings = find_settings(uses.modules, uses.variables, uses.modules, self._initialized_modules, is_compared)
             self._compared_modules |= uses.modules
+            settings |= find_process_settings(uses.modules) | self._find_changed_variables()
+            draws = _find_draws(bound, uses)
             call = attach_settings(bound, settings, is_temporary=True)
+            if draws.streams.seeds:
+                call = Deferred(Streams.seed_for, Streams([], [], draws.streams.seeds), call)
             data = dumps(call) if self._is_warm else dumps_for_node(functools.partial(call_with_moved_paths, call, os.getcwdb()))
             calls.append(_Call(future, data, None if self._is_warm else self._survey_call(call)))
+            draws.move_on(is_cached=False)
         except Exception as error:
             future.set_exception(error)
         with self._changed:
@@ -160,6 +173,14 @@ class Executor(concurrent.futures.Executor):
         if isinstance(error, KeyboardInterrupt):
             self._abort(error)
         self.shutdown()
+
+    def _find_changed_variables(self) -> dict[Place, Any]:
+        """Return the script's changes to os.environ. Only on this machine: the call of a job is stored, and they may be secret."""
+        if not self._is_warm:
+            return {}
+        self._changed_variables.update(os.fsdecode(name) for name, _ in _read_environment().items() ^ self._environment.items())
+        names = self._changed_variables.difference(self._needs.get("env") or ())
+        return {("os", "environ", name): os.environ.get(name, Absent) for name in names if not name.startswith("VOLLEY")}
 
     def _survey_call(self, call: object) -> Shipment:
         """Find the modules and files of a call. It travels as it was pickled at the submit, so any function stands for it."""
@@ -249,7 +270,8 @@ class Executor(concurrent.futures.Executor):
 
     def _run_warm_job(self) -> None:
         """Give calls to the tasks of one job, until there have been none for a while."""
-        retired, threads = threading.Event(), []
+        retired = threading.Event()
+        threads: list[threading.Thread] = []
         with scratch_folder("/tmp") as folder, socket.socket(socket.AF_UNIX) as listener:
             listener.bind(folder + "/calls")  # only this user can enter the folder; $TMPDIR may be too long for a socket
             listener.listen()
@@ -260,7 +282,8 @@ class Executor(concurrent.futures.Executor):
                     if not self._queue and not self._running and (self._is_shut_down or time.monotonic() - self._last_end > _IDLE_SECONDS):
                         retired.set()
                         self._changed.notify_all()
-                if retired.is_set() and job._last_seen().waiting:  # its other tasks wait behind other jobs
+                have_exited = retired.is_set() and not any(thread.is_alive() for thread in threads)
+                if have_exited and job._last_seen().waiting:  # its other tasks wait behind other jobs
                     job.interrupt()
                 with contextlib.suppress(TimeoutError):
                     task = listener.accept()[0]
@@ -301,7 +324,18 @@ class Executor(concurrent.futures.Executor):
                     break
                 self._run_next_call(lambda call: run_call(call.data))
             with contextlib.suppress(OSError):
-                task.shutdown(socket.SHUT_RDWR)  # a forked child may have the socket open too
+                task.shutdown(socket.SHUT_WR)  # a forked child may have the socket open too
+                task.settimeout(_EXIT_SECONDS)
+                task.recv(1)  # returns at the exit, when the files of the process are whole
+
+
+def _read_environment() -> dict[bytes, bytes]:
+    """To decode all variables would take longer than a small call."""
+    return dict(vars(os.environ)["_data"])
+
+
+def _find_draws(call: object, uses: Uses) -> Draws:
+    return Draws(call, "".join(uses.lines), uses.generators, uses.modules, uses.variables, guesses=True)
 
 
 def _exchange(pipe: Pipe, job: Job, call: bytes) -> bytes:

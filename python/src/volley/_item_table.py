@@ -3,7 +3,9 @@
 
 from __future__ import annotations
 
+import collections
 import functools
+import hashlib
 import json
 import math
 import os
@@ -13,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from ._file_columns import FileColumns, to_folders
+from ._generators import digest_state, move_on
 from ._pickling import replace_fields, to_pickled_row, to_plain_json
 from ._project_paths import is_path_in
 from ._survey import Survey
@@ -24,7 +27,10 @@ _URL = re.compile(r"(s3[an]?|gs|gcs|az|abfss?|r2|oss|hdfs|hf)://.+|(https?|s?ftp
 class ItemTable:
     """A file in `folder` with a record for each item. The record covers the state of the files that the item names."""
 
-    def __init__(self, folder: str, items: Iterable[Any], survey: Survey, files: FileColumns | bool | None = None) -> None:
+    def __init__(
+        self, folder: str, items: Iterable[Any], survey: Survey, files: FileColumns | bool | None = None, *, draws: bool = False
+    ) -> None:
+        """If the function `draws` random numbers, equal items get different records, and so different streams."""
         self.path = f"{folder}/items.jsonl"
         self.url = ""
         """The first among the items."""
@@ -37,13 +43,16 @@ class ItemTable:
         self._survey = survey
         self._named: set[str] = set()
         self._stamp_path = functools.cache(_stamp_path)
+        self._sent_states: dict[int, tuple[Any, bytes]] = {}
+        """The random generators in items by id, each with the state in which it was last sent."""
+        repeats: collections.Counter[bytes] = collections.Counter()
         of_function, count = survey.texts, 0
         with open(self.path, "w", 1 << 20) as table:
             for count, item in enumerate(items, 1):
                 line = self._to_record_with_files(item) if self.file_columns else self._to_record(item)
                 if len(line) > _MAX_ITEM_BYTES:
                     raise ValueError(f"item {count - 1} has {len(line):,} bytes, and the most is 16 MiB: write a file, and pass its path")
-                table.write(line)
+                table.write(_number_repeat(line, repeats) if draws else line)
         self.count, survey.texts = count, of_function
 
     def declare_files(self, *, in_place: bool, on: str | None) -> list[str]:
@@ -89,6 +98,13 @@ class ItemTable:
         ]
         self.url_field = names[0] if names else isinstance(item, str)
 
+    def _separate_streams(self, generators: Iterable[Any]) -> None:
+        """Move on the generators that an earlier item has too, as its call would by hand."""
+        for generator in generators:
+            if self._sent_states.get(id(generator), (None, b""))[1] == digest_state(generator):
+                move_on(generator)
+            self._sent_states[id(generator)] = generator, digest_state(generator)
+
     def _to_record(self, item: object) -> str:
         survey = self._survey
         texts: list[str] = []
@@ -97,7 +113,9 @@ class ItemTable:
             line = f'{{"item":{plain}}}\n'
         else:
             survey.texts = set()
+            survey.generators = {}
             survey.digest(item)
+            self._separate_streams(survey.generators.values())
             texts, line = sorted(survey.texts), to_pickled_row("item", item, survey.classes) + "\n"
         if not texts:
             return line
@@ -109,6 +127,12 @@ class ItemTable:
         self._named.update(paths)
         # One level down, where volley does not take the paths for files that nobody watches.
         return f'{{"watched":{line[:-1]},"files":"{survey.digest([self._stamp_path(path) for path in paths]).hex()[:32]}"}}\n'
+
+
+def _number_repeat(line: str, repeats: collections.Counter[bytes]) -> str:
+    key = hashlib.sha256(line.encode()).digest()[:12]
+    repeats[key] += 1
+    return line if repeats[key] == 1 else f'{line[:-2]},"repeat":{repeats[key] - 1}}}\n'
 
 
 def _to_fields(item: Any) -> Mapping[Any, Any] | None:

@@ -235,7 +235,7 @@ class items:
         while True:
             # Not a thread of the loop's pool: it would starve other work there, and keep a failed program from exiting.
             future: Future[Batch | None] = Future()
-            threading.Thread(target=self._source.deliver_batch, args=(self._size, future), daemon=True).start()
+            threading.Thread(target=self._source.deliver_batch, args=(self._size, future), name="volley", daemon=True).start()
             batch = await asyncio.wrap_future(future)
             if batch is None:
                 return

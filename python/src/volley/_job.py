@@ -20,9 +20,10 @@ from ._errors import VolleyError
 from ._finding import Finding, sort_gravest_first
 from ._follower import EventHandler, Follower
 from ._plan import Plan, returns_plan_for_dry_run, to_reuse_flags
-from ._progress import Display, Progress, parse_progress
+from ._progress import Display, Progress, parse_progress, print_message
 from ._results import Results
 from ._tracebacks import drop_own_frames
+from ._unawaited import leave_to_script
 from ._warnings import Rules, WarningLog, collects_warnings, current_log
 
 JobSource = StrPath | Mapping[str, Any]
@@ -52,6 +53,7 @@ class Job:
         self._follower = follower
         self._log = log or WarningLog()
         self._was_started_here = log is not None
+        self._has_told_failure = False
         self._lock = threading.Lock()
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -94,6 +96,7 @@ class Job:
 
     def watch(self, timeout: float | None = None) -> Iterator[Progress]:
         """Yield the progress as it changes, until the job has ended. Raise TimeoutError after `timeout` seconds."""
+        leave_to_script(self)
         with self._lock:
             follower = self._own_follower()
             if follower is None or (follower.has_exited and not self._last_seen().ended):
@@ -103,10 +106,11 @@ class Job:
         with self._interrupt_on_ctrl_c():
             yield from follower.watch(timeout) if follower else [self._seen]
 
-    def wait(self, timeout: float | None = None, *, check: bool = False) -> Job:
+    def wait(self, timeout: float | None = None, *, check: bool | None = None) -> Job:
         """Show the progress until the job has ended. With `check`, raise JobFailed unless it has succeeded.
 
-        A warning that the job's rules make an error counts as a failure.
+        A warning that the job's rules make an error counts as a failure. A failure that no row of the results would show,
+        such as a table that was not written, raises at the first wait, unless `check` is False.
         """
         is_over = self._last_seen().ended and not self._running_follower()
         with self._interrupt_on_ctrl_c(), contextlib.closing(Display()) as display:
@@ -116,15 +120,18 @@ class Job:
         if self._follower is None:
             self._catch_up()
         has_errors = bool(self._log.list_errors())  # some are found by the command, and leave the job SUCCEEDED
-        if check and (has_errors or self.state != "SUCCEEDED"):
+        own_failure = "" if self._has_told_failure or not self._follower else self._follower.own_failure
+        self._has_told_failure |= bool(own_failure)
+        has_failed = has_errors or bool(own_failure)
+        is_checked = bool(own_failure) if check is None else check
+        if is_checked and (has_failed or self.state != "SUCCEEDED"):
             try:
                 raise self._make_error()
             except JobFailed as error:
                 drop_own_frames(error)
                 raise
-        own_failure = self._follower.own_failure if self._follower else ""
         if own_failure and not has_errors:
-            self._log.warn("job-failure-not-checked", self.id, f"job {self.id} ({self.name}) has failed: {own_failure}")
+            print_message(f"job {self.id} ({self.name}) has failed: {own_failure}\n")
         return self
 
     def results(self, *, wait: bool = True, where: str | None = None) -> Results:
@@ -155,11 +162,13 @@ class Job:
 
     def cancel(self) -> None:
         """Stop the job, its running tasks too. What is done stays done."""
+        leave_to_script(self)
         if not self.progress.ended:
             call("cancel", self.id, "--terminate", cwd=self._cwd)
 
     def interrupt(self) -> None:
         """Do what Ctrl-C does: terminate a job that ends with this script, and stop following any other."""
+        leave_to_script(self)
         if follower := self._running_follower():
             follower.close()
 
@@ -169,7 +178,8 @@ class Job:
         If a later job has continued the same day's run, this object stands for that job from now on.
         """
         if self._last_seen().ended:
-            self.wait()  # for the command to exit
+            self.wait(check=False)  # for the command to exit
+        self._has_told_failure = False
         self._log = WarningLog(self._log.rules)
         self._was_started_here = True
         events = call_for_events("rerun", self.id, *_to_flags(all=not failed), cwd=self._cwd, log=self._log)
@@ -305,9 +315,6 @@ def submit(
     except VolleyError as error:
         error.args = (f"{error}\nsubmit needs the name of a pool from `volley pool create`, ssh:HOST or slurm:LOGIN",)
         raise
-    if on and {"remote": False} in list(Connection(["describe-target"])):
-        text = f"unless `volley dev` runs in this folder, the pool {on} starts machines only during wait() or `volley wait`"
-        log.leave_to_command("pool-needs-wait", on, text)
     args, text = _to_arguments(job, {**(set or {}), "placement.pool": on} if on else set, log.rules)
     flags = _to_flags(reuse=reuse, on=hosts, key=os.urandom(16).hex(), output="name")
     submitted = call("submit", *flags, *args, input=text.encode(), log=log)

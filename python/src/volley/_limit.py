@@ -118,7 +118,7 @@ def _refund_unused(future: Future[Permit | None]) -> None:
 
 
 class limit:
-    """Wait for a permit of a limit, and hold it for a `with` or `async with` block. Outside a task, only warn.
+    """Wait for a permit of a limit, and hold it for a `with` or `async with` block. Outside a task, do not wait.
 
     `key` is for a limit per key, and `costs` are in its other dimensions: limit("llm", tokens=1800).
     """
@@ -169,9 +169,6 @@ class limit:
     def _request_permit(self) -> Future[Permit | None]:
         if in_task():
             return _get_broker().request_permit(self._request)
-        from ._warnings import current_log  # a task should start quickly
-
-        current_log().warn("limit-outside-task", self._name, f"the limit {self._name} is not kept outside a task", stacklevel=3)
         granted: Future[Permit | None] = Future()
         granted.set_result(Permit(None, {}))
         return granted

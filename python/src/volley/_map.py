@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-import atexit
+import collections
 import contextlib
 import functools
 import json
@@ -25,6 +25,7 @@ from ._plan import Plan, returns_plan_for_dry_run, to_reuse_flags
 from ._progress import Display, print_message
 from ._sending import Shipment, name_function, scratch_folder
 from ._tracebacks import drop_own_frames
+from ._unawaited import finish_at_exit, leave_to_script
 from ._warnings import Rules, collects_warnings, current_log
 from ._worker import is_async, serve_items, serve_items_concurrently, serve_under_limits
 
@@ -61,8 +62,8 @@ def map(
 ) -> MapResults | Plan:
     """Start fn(item) for each item that is not done yet, and yield all results. Closing the iterator ends the job.
 
-    A class with __call__ is made once in each process. `batch` is how many items a process takes at once, which an
-    async function has in flight. With errors="return" a failed item yields an ItemError. `timeout` is for one item.
+    A class with __call__, or a partial of one, is made once in each process. `batch` is how many items a process takes
+    at once, which an async function has in flight. With errors="return" a failed item yields an ItemError. `timeout` is for one item.
     `files` names the fields of the items that are paths or URLs, or is True if the items are: fn gets a path that it can open.
     `dry_run`, `keep_done`, `accept`, `warnings` and `needs` are those of `sweep`.
     """
@@ -80,6 +81,8 @@ def map(
         return _preview_map(shipment, items, batch, files, needs)
     results = _run_map(shipment, items, batch, files, ordered, errors == "raise", needs)
     job = next(results)
+    if job:
+        finish_at_exit(job, functools.partial(collections.deque, results, 0))
     return MapResults(results, job, current_log())
 
 
@@ -87,7 +90,7 @@ def _preview_map(
     shipment: Shipment, items: Iterable[Any], batch: int | None, files: FileColumns | bool | None, needs: dict[str, Any]
 ) -> Plan:
     with scratch_folder() as folder:
-        table = ItemTable(folder, items, shipment.survey, files)
+        table = ItemTable(folder, items, shipment.survey, files, draws=shipment.draws.exist)
         if table.count:
             if files is None:
                 _warn_of_urls(shipment, table, needs)
@@ -140,7 +143,7 @@ def _run_map(
     """Yield the job once it is submitted, or None if there are no items, and then the results."""
     events: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
     with scratch_folder() as folder:  # a large table is read in place
-        table = ItemTable(folder, items, shipment.survey, files)
+        table = ItemTable(folder, items, shipment.survey, files, draws=shipment.draws.exist)
         if table.count == 0:
             if needs.get("results"):
                 text = "there are no items, so no table is written: results.to keeps what an earlier run has left"
@@ -151,13 +154,9 @@ def _run_map(
             _warn_of_urls(shipment, table, needs)
         space, entry = _prepare_map(shipment, table, batch, needs)
         job = shipment.start("run-map", {"map": space}, needs, entry, events.put)
-        is_read = False
-        report_at_exit = functools.partial(_report_if_running, job)
-        atexit.register(report_at_exit)  # the command has ended by the time that Python drops this generator
         try:
             yield job
-            is_read = True
-            atexit.unregister(report_at_exit)
+            leave_to_script(job)
             batches = _receive_outcomes(job, events, table.count, may_retry=bool(needs.get("retries") or needs.get("retry")))
             classes = shipment.survey.classes
             for index, outcome in _sort_outcomes(batches) if ordered else (pair for batch in batches for pair in batch.items()):
@@ -176,21 +175,7 @@ def _run_map(
                 list(job.watch())
             raise
         finally:
-            is_dropped = not is_read and job._running_follower()
-            atexit.unregister(report_at_exit)
             job.interrupt()
-            if is_dropped:
-                _report_unread(job)
-
-
-def _report_if_running(job: Job) -> None:
-    if job._running_follower():
-        _report_unread(job)
-
-
-def _report_unread(job: Job) -> None:
-    text = f"job {job.id} ({job.name}) ends because nothing reads its results"
-    job._log.warn("job-not-awaited", job.id, text, remedy="use list(volley.map(...))")
 
 
 def _warn_of_urls(shipment: Shipment, table: ItemTable, needs: dict[str, Any]) -> None:

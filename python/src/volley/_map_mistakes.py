@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ._warnings import current_log
-from ._worker import is_async, is_callable_class
+from ._worker import is_async, is_callable_class, unwrap_partial
 
 # Since Python 3.15 these come between the load of what a comprehension loops over and its GET_ITER.
 _COMPREHENSION_SETUP = ("LOAD_FAST_AND_CLEAR", "MAKE_CELL", "SWAP", "BUILD_LIST", "BUILD_SET", "BUILD_MAP")
@@ -32,9 +32,6 @@ def warn_of_mistakes(function: Any, items: object, batch: int | None) -> None:
     if isinstance(items, Mapping) and any(kind.__name__.endswith("DatasetDict") for kind in type(items).__mro__):
         remedy = f"choose one, as in items[{next(iter(items), 'train')!r}], which volley.map_batches takes too"
         warn("items-not-a-list", "items", f"items is a {type(items).__name__}, so the names of its splits are the items", remedy=remedy)
-    if isinstance(function, functools.partial) and is_callable_class(function.func):
-        name = function.func.__name__
-        warn("class-never-called", name, f"a partial of the class {name} makes an instance of each item, and never calls it")
     if batch and batch > 1 and callable(function) and not is_async(function) and _seems_to_want_batches(function, items):
         warn("function-expects-batches", "batch", f"with batch={batch} the function still gets one item at a time")
 
@@ -44,7 +41,7 @@ def _seems_to_want_batches(function: Any, items: object) -> bool:
     if isinstance(items, list | tuple) and items and isinstance(items[0], list):  # they are batches
         return False
     is_class = is_callable_class(function)
-    function = function.__call__ if is_class else function
+    function = unwrap_partial(function).__call__ if is_class else function
     try:
         name = list(inspect.signature(function).parameters)[1 if is_class else 0]
     except (TypeError, ValueError, IndexError):

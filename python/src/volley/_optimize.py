@@ -66,11 +66,9 @@ def optimize(
                 for number in search.wait_for_news():
                     try:
                         search.finish_trial(search.running.pop(number))
-                    except catch as error:
+                    except catch:
                         if executor._log.list_errors():  # it is no failure of the trial
                             raise
-                        text = f"a trial has failed: {error!r}"
-                        executor._log.warn("trial-failed", type(error).__name__, text, stacklevel=2, is_late=True)
         except BaseException as error:
             for run in search.running.values():  # or a stored study would have them running for ever
                 _tell_state(study, run.trial, "FAIL")

@@ -23,6 +23,7 @@ from typing import Any, ClassVar
 import cloudpickle
 
 from ._errors import VolleyError
+from ._generators import is_generator
 from ._lazy_imports import resolve_lazy_imports
 from ._moved_names import CURRENT_MODULES
 from ._nested_submodules import add_nested_submodules
@@ -95,7 +96,8 @@ class Pickler(cloudpickle.Pickler):  # type: ignore[misc]
         if isinstance(value, MethodType | BuiltinMethodType):
             name = getattr(value, "__name__", "")
             for module in map(sys.modules.get, ("random", "numpy.random")):  # a copy would repeat its numbers, and ignore seed()
-                if module and vars(module).get(name) is value:
+                owner = getattr(vars(module).get(name), "__self__", None) if module else None
+                if owner is not None and owner is value.__self__:
                     return getattr, (module, name)
         if isinstance(value, ModuleType) and type(value) is not ModuleType and sys.modules.get(value.__name__) is value:
             return cloudpickle.cloudpickle.subimport, (value.__name__,)  # such as torch.backends.cudnn
@@ -118,6 +120,9 @@ class Uses(Pickler):
         super().__init__(SimpleNamespace(write=id))
         self.modules: set[str] = set()
         self.variables: dict[str, object] = {}
+        self.generators: list[Any] = []
+        self.lines: list[str] = []
+        """The source of the functions that are sent."""
         self.dump(value)
 
     def reducer_override(self, value: Any) -> Any:
@@ -126,6 +131,9 @@ class Uses(Pickler):
             self.modules.update(value.co_names if isinstance(value, CodeType) else [value.__name__])
         elif isinstance(value, FunctionType) and reduced is not NotImplemented:
             self.variables |= reduced[2][1]["__globals__"]
+            self.lines += read_source(value.__code__, value.__code__.co_filename)[0]
+        elif is_generator(value):
+            self.generators.append(value)
         elif callable(value):
             self.modules.add(getattr(value, "__module__", None) or "")
         return reduced

@@ -17,8 +17,8 @@ from pathlib import Path
 from types import FrameType
 from typing import Any
 
-# A seed above this comes from the system's entropy, and not from a program.
-_MAX_CHOSEN_SEED = 2**32
+from ._generators import MAX_CHOSEN_SEED
+
 # Arrow's allocator starts this thread at import, and does without it after a fork.
 _HARMLESS_THREAD = "(jemalloc_bg_thd"
 # A library that asks for the folder at import might write there in each trial. These want it for diagnostics.
@@ -97,7 +97,7 @@ class Preloaded:
         for generator in self._numpy_generators:
             generator.state = type(generator)().state
         torch = sys.modules.get("torch")
-        if torch and torch.initial_seed() > _MAX_CHOSEN_SEED:
+        if torch and torch.initial_seed() > MAX_CHOSEN_SEED:
             torch.default_generator.seed()
         for path, mode in self._made_folders:
             with contextlib.suppress(OSError):
@@ -143,7 +143,7 @@ def _find_unseeded_numpy_generators() -> list[Any]:
     base = sys.modules["numpy.random"].BitGenerator
     generators = [value for value in gc.get_objects() if issubclass(type(value), base) and base in type(value).__bases__]
     seeds = [(value, getattr(value._seed_seq, "entropy", None)) for value in generators]
-    return [generator for generator, seed in seeds if isinstance(seed, int) and seed > _MAX_CHOSEN_SEED]
+    return [generator for generator, seed in seeds if isinstance(seed, int) and seed > MAX_CHOSEN_SEED]
 
 
 def _list_shared_resources() -> set[str]:

@@ -31,17 +31,20 @@ from ._job import Job, preview, start
 from ._pickling import dumps, dumps_for_node
 from ._plan import Plan
 from ._preload_list import list_preloads
+from ._process_state import LIMITS
 from ._project_paths import is_path_in, serve_with_moved_paths
 from ._scratch import scratch_folder as scratch_folder
-from ._settings import attach_settings, find_settings
+from ._settings import attach_settings, find_process_settings, find_settings
 from ._snapshots import Place, watch_modules
-from ._sources import warn_of_environment
+from ._sources import find_sources
+from ._streams import Draws
 from ._survey import Survey
 from ._task import in_task
+from ._variables import list_passed_variables
 from ._version_parts import VersionParts
 from ._warning_kinds import KINDS
 from ._warnings import current_log
-from ._worker import EXIT_CANNOT_LOAD
+from ._worker import EXIT_CANNOT_LOAD, is_callable_class
 
 # Holds a function during its submit. Inputs must be in the project, and outside .volley.
 _FOLDER = ".volley-function"
@@ -51,6 +54,7 @@ _VERSION = f"{sys.version_info.major}.{sys.version_info.minor}"
 # The name is that of provenance.PortableVersionPart in Go.
 _PORTABLE_VERSION = "the version in any folder"
 _ADVICE_ON_VARIABLES = KINDS["large-function"].remedy
+_EXIT_HANDLER = r"\batexit\b|\bweakref\.finalize\(|\bdef __del__\("
 _OWN_KEYS = ("command", "run", "sweep", "map", "array", "steps", "schedule")
 
 # Any Python can run this as far as the comparison.
@@ -100,7 +104,7 @@ def name_function(function: Any) -> str:
 class Shipment:
     """A function on its way to tasks."""
 
-    def __init__(self, function: object, *, may_fork: bool = False) -> None:
+    def __init__(self, function: object, *, may_fork: bool = False, guesses_draws: bool = True) -> None:
         if not callable(function):
             raise TypeError(f"want a function or a class, not a {type(function).__name__}")
         self.survey = Survey()
@@ -115,12 +119,19 @@ class Shipment:
             self._digest = self.survey.digest(function)
         except (TypeError, pickle.PicklingError) as error:
             raise TypeError(f"{name_function(function)} cannot be sent: {error}{self._name_variable()}. {_ADVICE_ON_VARIABLES}") from error
+        if isinstance(function, functools.partial) and is_callable_class(function):
+            self._digest += b"instance"  # stored results may be of the class itself, called with each item
         self._class_count = len(self.survey.classes)
+        watch_modules()
+        survey = self.survey
+        self.draws = Draws(function, survey.program(), survey.generators.values(), survey.modules, survey.variables, guesses=guesses_draws)
 
     def start(self, operation: str, own: dict[str, Any], needs: dict[str, Any], entry: object, on_event: EventHandler | None = None) -> Job:
         """Submit a job with the keys of `needs` and `own`, whose tasks call entry(function, classes)."""
         with self._stage_job(operation, own, needs, entry) as arguments:
-            return start(**arguments, on_event=on_event)
+            job = start(**arguments, on_event=on_event)
+        self.draws.move_on(is_cached=not needs.get("fresh") and needs.get("reuse") is not False)
+        return job
 
     def preview(self, operation: str, own: dict[str, Any], needs: dict[str, Any], entry: object) -> Plan:
         """Print and return what `start` would do."""
@@ -136,10 +147,15 @@ class Shipment:
         env = keys["env"] = dict(keys.get("env", {}))
         roots = _find_import_roots()
         watch_modules()
-        settings = {} if operation == "run-calls" else find_settings(self.survey.modules, self.survey.variables)  # a call has its own
+        sent_settings = {} if operation == "run-calls" else self._find_settings()  # a call has its own
+        settings = {place: value for place, value in sent_settings.items() if place not in LIMITS}
+        if self.draws.exist:
+            settings["random", "streams"] = self.draws.streams.seeds
+            self.draws.set_apart(self._digest)
         settings_digest = self.survey.digest(settings) if settings else b""
         program = self.survey.program()
-        warn_of_environment(program, self.survey.modules, keys | {"on": on})
+        passed = list_passed_variables(program, self.survey.modules, keys | {"on": on})
+        keys |= {"passEnv": passed} if passed else {}
         env["PYTHONPATH"] = os.pathsep.join(filter(None, [*roots, env.get("PYTHONPATH")]))
         if workdir is not None:
             workdir = os.path.abspath(workdir)
@@ -166,7 +182,7 @@ class Shipment:
         files = {
             "main.py": _MAIN.encode(),
             "runtime.zip": _pack_runtime(),
-            "function.pickle": self._pickle_with(entry, workdir, settings),
+            "function.pickle": self._pickle_with(entry, workdir, sent_settings, program),
             "volley_function_uses.py": program.encode(errors="replace"),
         }
         if self._may_fork:
@@ -176,6 +192,9 @@ class Shipment:
         with _staged(files):
             yield {"job": keys, "fresh": bool(fresh), "on": on, "flags": self.flags, "operation": operation, "version_parts": listed}
 
+    def _find_settings(self) -> dict[Place, Any]:
+        return find_settings(self.survey.modules, self.survey.variables, self.survey.names) | find_process_settings(self.survey.modules)
+
     def _describe_in_any_folder(self, code: object, workdir: str | None, reuse: dict[str, Any]) -> list[dict[str, str]]:
         """Return a part by which the function is known in another copy of its project, if the version has the project's path."""
         project = os.getcwd()
@@ -184,8 +203,12 @@ class Shipment:
         digest = Survey(project).digest([code, _VERSION, workdir, repr(reuse.get("version"))])
         return [{"name": _PORTABLE_VERSION, "digest": digest.hex()[:32]}]
 
-    def _pickle_with(self, entry: object, workdir: str | None, settings: dict[Place, Any]) -> bytes:
-        parts = entry, self.function, self.survey.classes, workdir and os.fsencode(workdir)  # as bytes it is never moved
+    def _pickle_with(self, entry: object, workdir: str | None, settings: dict[Place, Any], program: str) -> bytes:
+        texts = [program, *(source.text for source in find_sources(self.survey.modules).values())]
+        has_exit_handlers = "atexit" in self.survey.modules or any(re.search(_EXIT_HANDLER, text) for text in texts)
+        streams = self.draws.streams if self.draws.exist else None
+        folder = workdir and os.fsencode(workdir)  # as bytes it is never moved
+        parts = entry, self.function, self.survey.classes, folder, streams, has_exit_handlers
         data = dumps_for_node(attach_settings(parts, settings) if settings else parts)
         if len(data) >= _WARN_BYTES:
             message = f"{name_function(self.function)} brings {len(data) / 1e6:.0f} MB along{self._name_variable()}"
@@ -221,11 +244,17 @@ def _to_launch_script(python: str | None) -> str:
 def _find_import_roots() -> list[str]:
     """Return the folders of sys.path that are not the interpreter's. Those nearby are relative, so their modules are sent."""
     roots = []
+    is_before_library = True  # as the folders of PYTHONPATH are
     for path in (Path(entry).resolve() for entry in sys.path):
+        is_before_library &= path != Path(os.__file__).parent.resolve()
+        if not path.is_dir():
+            continue
         is_installed = any(re.fullmatch(r"python3\.\d+t?|(site|dist)-packages", part) for part in path.parts)
-        if path.is_dir() and not is_installed and path != Path(__file__).resolve().parent.parent:
+        if not is_installed and path != Path(__file__).resolve().parent.parent:
             relative = os.path.relpath(path)
             roots.append(str(path) if relative.startswith("../..") else relative)
+        elif is_before_library and (is_installed or any(path.glob("*.dist-info"))):
+            roots.append(str(path))
     return list(dict.fromkeys(roots))
 
 

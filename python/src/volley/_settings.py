@@ -7,12 +7,14 @@ import contextlib
 import functools
 import importlib
 import os
+import re
 import sys
 from collections.abc import Container, Iterable, Mapping
-from types import ModuleType
+from types import FunctionType, ModuleType
 from typing import Any
 
 from ._pickling import dumps
+from ._process_state import STATES, find_changed_states, replace_state
 from ._snapshots import (
     SCALARS,
     Absent,
@@ -22,22 +24,21 @@ from ._snapshots import (
     find_changes,
     get_changed_size,
     get_members,
-    is_inside_function,
+    read_members,
     reloads,
     snapshots,
 )
 from ._sources import Source, find_early_changes, find_sources
 from ._warnings import current_log
 
-# Larger changes to one module are not sent to tasks, and cause a warning.
+# Larger changes to one module are not sent to tasks.
 _MAX_MODULE_BYTES = 10_000_000
-_TASK_ENVIRONMENT = dict(os.environ)
 
 # In a task: what the settings of the last call have replaced, by place.
 _replaced: dict[Place, Any] = {}
 
 
-class _Deferred(functools.partial):  # type: ignore[type-arg]
+class Deferred(functools.partial):  # type: ignore[type-arg]
     """A call that is made when its pickle is loaded."""
 
     def __reduce__(self) -> Any:
@@ -45,25 +46,29 @@ class _Deferred(functools.partial):  # type: ignore[type-arg]
 
 
 def find_settings(
-    modules: Iterable[str], variables: Mapping[str, object], skipped: Container[str] = (), is_quick: bool = False
+    modules: Iterable[str], variables: Mapping[str, object], names: Container[str], skipped: Container[str] = (), is_quick: bool = False
 ) -> dict[Place, Any]:
-    """Return the changes that matter to functions which use these modules and have these global variables."""
+    """Return the changes that matter to functions which use these modules, and have these global variables and names in their code."""
     settings: dict[Place, Any] = {}
-    for name, value in variables.items():
-        if type(value).__name__ in ("Random", "RandomState", "Generator") and "random" in type(value).__module__:
-            text = f"tasks get copies of `{name}`, which all draw the same numbers"
-            current_log().warn("random-generator-copied", name, text, stacklevel=2)
     copied = {id(value) for value in variables.values() if type(value) not in (*SCALARS, tuple, ModuleType) and not callable(value)}
-    for name, source in find_sources(modules).items():
+    sources = find_sources(modules)
+    for name, source in sources.items():
         if name in skipped:
             continue
         members, at_import = vars(snapshots[name][name,][0]), snapshots[name][name,][1]
-        changes = _drop_unsendable_changes(dict(find_changes(name, is_quick)))
+        changes = dict(find_changes(name, is_quick))
         if not isinstance(members.get("__loader__"), WatchingLoader):  # it may have been changed before its snapshot
-            early = {(name, key): members[key] for key in find_early_changes(name, source)}
+            # What cannot be sent, such as a lock beside a changed member, is most likely as the import has made it.
+            early = {place: value for place, value in find_early_changes(name, source).items() if not _find_obstacle({place: value})}
             changed_before_imports.update(early.keys() - changes.keys())
-            changes, at_import = changes | early, at_import | source.literals
-        settings |= _choose_sent_changes(changes, source, at_import) if changes else {}
+            changes |= early
+            at_import = at_import | source.literals
+        sent, obstacles = _choose_sent_changes(changes, source, at_import)
+        settings |= sent
+        for key, obstacle in obstacles.items():
+            if key in names or any(re.search(rf"\b{re.escape(key)}\b", other.in_functions) for other in sources.values()):
+                text = f"tasks do not see the changes to {name}.{key}: {obstacle}"
+                current_log().warn("module-changes-not-sent", f"{name}.{key}", text, stacklevel=2)
         for key, value in members.items():
             if id(value) in copied:
                 settings[name, key] = value  # after `from config import options`, both must still mean one object
@@ -72,48 +77,53 @@ def find_settings(
     return settings
 
 
-def _drop_unsendable_changes(changes: dict[Place, Any]) -> dict[Place, Any]:
-    """Warn of each one. They are often caches, and do not hold back the module's other changes."""
-    kept = {}
-    for place, value in changes.items():
-        if is_inside_function(place):
-            reason = "a function's closure and attributes are not sent"
-        elif get_changed_size(place, value) > _MAX_MODULE_BYTES:
-            reason = "it has more than 10 MB"
-        else:
-            kept[place] = value
-            continue
-        name = f"{place[0]}.{place[1]}"
-        current_log().warn("module-changes-not-sent", name, f"tasks do not see the changes to {name}: {reason}", stacklevel=3)
-    return kept
+def find_process_settings(modules: Iterable[str]) -> dict[Place, Any]:
+    """Return the changes to the interpreter, and to the libraries that these modules are or import."""
+    packages = {name.partition(".")[0] for name in modules}
+    return find_changed_states(packages.union(*(source.imported for source in find_sources(modules).values())))
 
 
-def _choose_sent_changes(changes: dict[Place, Any], source: Source, at_import: dict[str, Any]) -> dict[Place, Any]:
-    """Return the changes to one module that tasks get, and name all others in a warning."""
-    caches = [group for group in source.lazy if any(at_import.get(key) is None for key in group) and not group & source.settable]
-    reason = "the module sets that on first use, so each process makes its own"
-    remedy = "pass a setting as an argument"
-    for dropped in set().union(*caches), set().union(*source.lazy):
-        sent = {place: value for place, value in changes.items() if place[1] not in dropped}
-        try:
-            if len(dumps(sent)) > _MAX_MODULE_BYTES:
-                raise ValueError("they have more than 10 MB")
-            break
-        except Exception as error:  # any other part of them might not make sense alone
-            sent, reason = {}, str(error)
-            remedy = ""
-    if len(sent) < len(changes):
-        names = ", ".join(sorted({f"{place[0]}.{place[1]}" for place in changes.keys() - sent.keys()}))
-        text = f"tasks do not see the changes to {names}: {reason}"
-        current_log().warn("module-changes-not-sent", names, text, remedy=remedy, stacklevel=3)
-    return sent
+def _choose_sent_changes(changes: dict[Place, Any], source: Source, at_import: dict[str, Any]) -> tuple[dict[Place, Any], dict[str, str]]:
+    """Return the changes to one module that tasks get, and by variable why they lack others.
+
+    They lack nothing where the module sets a variable on first use, since each process makes its own.
+    """
+    on_first_use = [group for group in source.lazy if any(at_import.get(key) is None for key in group)]
+    caches = set().union(*(group for group in on_first_use if not group & source.settable))
+    sent = {place: value for place, value in changes.items() if place[1] not in caches}
+    if not sent or not _find_obstacle(sent):
+        return sent, {}
+    obstacles = {}
+    for key in dict.fromkeys(place[1] for place in sent):
+        obstacles[key] = _find_obstacle({place: value for place, value in sent.items() if place[1] == key})
+    unsent = {key for key, obstacle in obstacles.items() if obstacle}
+    remade = set().union(*(group for group in on_first_use if group & unsent))
+    remade |= {place[1] for place in sent if place[1] in unsent and any(_is_memo(part, source) for part in place[1:])}
+    sent = {place: value for place, value in sent.items() if place[1] not in unsent | remade}
+    return sent, {key: obstacles[key] for key in sorted(unsent - remade)}
+
+
+def _is_memo(name: object, source: Source) -> bool:
+    """Report whether the module's functions look for keys in a dict of this name, and add them."""
+    if type(name) is not str or not name.isidentifier():
+        return False
+    return all(re.search(pattern, source.in_functions) for pattern in (rf"\bin {name}\b|\b{name}\.get\(", rf"\b{name}\[.*\] = "))
+
+
+def _find_obstacle(changes: dict[Place, Any]) -> str:
+    """Return why changes cannot be sent, or ""."""
+    try:
+        is_large = any(get_changed_size(place, value) > _MAX_MODULE_BYTES for place, value in changes.items())
+        return "they have more than 10 MB" if is_large or len(dumps(changes)) > _MAX_MODULE_BYTES else ""
+    except Exception as error:
+        return str(error) or type(error).__name__
 
 
 def attach_settings(value: object, settings: dict[Place, Any], *, is_temporary: bool = False) -> object:
     """Return an object that is unpickled as `value`, and applies the settings: first those that later imports may read."""
     early = {place: new for place, new in settings.items() if place[0] == "sys" or (place in changed_before_imports and not callable(new))}
-    first = _Deferred(_apply_settings, [_Deferred(_undo_settings)], early, is_temporary)
-    return _Deferred(_apply_settings, [first, value], settings, is_temporary)
+    first = Deferred(_apply_settings, [Deferred(_undo_settings)], early, is_temporary)
+    return Deferred(_apply_settings, [first, value], settings, is_temporary)
 
 
 def _apply_settings(loaded_before: list[object], settings: dict[Place, Any], is_temporary: bool) -> object:
@@ -129,10 +139,10 @@ def _undo_settings() -> None:
 
 
 def follow_script(path: list[str], reloaded: list[str], environment: dict[str, str]) -> None:
-    """Bring a process of an Executor on this machine up to date. Variables of the task itself stay."""
+    """Bring a process of an Executor on this machine up to date. The variables that it has stay: calls bring their changes."""
     _undo_settings()
     sys.path[:] = path
-    os.environ.update({name: value for name, value in environment.items() if not name.startswith("VOLLEY")} | _TASK_ENVIRONMENT)
+    os.environ.update({name: value for name, value in environment.items() if not name.startswith("VOLLEY") and name not in os.environ})
     for name in reloaded[len(reloads) :]:
         if name in sys.modules:
             importlib.reload(sys.modules[name])
@@ -141,10 +151,17 @@ def follow_script(path: list[str], reloaded: list[str], environment: dict[str, s
 
 def _replace_member(place: Place, new: Any) -> Any:
     """Return the old value."""
+    if place in STATES:
+        return replace_state(place, new)
     holder: Any = importlib.import_module(place[0])
     for key in place[1:-1]:
-        holder = get_members(holder)[key]
-    key, members = place[-1], get_members(holder)
+        holder = read_members(holder)[key]
+    key = place[-1]
+    if type(holder) is FunctionType and key in holder.__code__.co_freevars:
+        old = read_members(holder).get(key, Absent)
+        dict(zip(holder.__code__.co_freevars, holder.__closure__ or (), strict=True))[key].cell_contents = new
+        return old
+    members = holder if holder is os.environ else get_members(holder)
     old = members.copy() if key is ... else members.get(key, Absent)
     if key is ...:
         members.clear()

@@ -7,6 +7,7 @@ What differs later is the script's doing. The rest, such as a device or a path b
 from __future__ import annotations
 
 import contextlib
+import functools
 import itertools
 import operator
 import pickle
@@ -18,6 +19,7 @@ from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import FrameType, FunctionType, ModuleType
 from typing import Any
 
+from ._generators import is_generator, watch_seed
 from ._lazy_imports import is_resolved_from
 
 # A module's name, then attributes and keys. A final ... stands for all members of a list or set.
@@ -94,7 +96,7 @@ def get_members(holder: Any) -> Any:
     return holder if isinstance(holder, dict | list | set) else vars(holder)
 
 
-def _read_members(holder: Any) -> Any:
+def read_members(holder: Any) -> Any:
     """Run no code of a dict's subclass: it may load its values on demand."""
     if type(holder) is FunctionType:
         members = dict(vars(holder))
@@ -111,7 +113,7 @@ def _take_snapshot(name: str, module: ModuleType) -> None:
     in_functions: list[tuple[Place, Any]] = []  # last, so that an object gets a place that can be sent if it has one
     for place, holder in itertools.chain(pending, in_functions):
         pending = in_functions if type(holder) is FunctionType else pending
-        members = _read_members(holder)
+        members = read_members(holder)
         copy = list(members) if isinstance(members, list | set) else dict(members)
         found[place] = holder, copy
         if holder is module or (len(place) < _MAX_DEPTH and len(copy) <= _MAX_MEMBERS and isinstance(copy, dict)):
@@ -119,15 +121,16 @@ def _take_snapshot(name: str, module: ModuleType) -> None:
                 if id(value) not in seen and not (type(key) is str and key.startswith("__")) and _holds_settings(value, name):
                     seen.add(id(value))
                     (in_functions if type(value) is FunctionType else pending).append(((*place, key), value))
-                elif _is_opaque(type(value), name) and not (pending is in_functions and id(value) in seen):
+                elif _is_opaque(value, name) and not (pending is in_functions and id(value) in seen):
                     seen.add(id(value))
                     pickled[(*place, key)] = _OpaqueValue(value)
     snapshots[name], _pickled[name] = found, pickled
 
 
-def _is_opaque(kind: type, module: str) -> bool:
+def _is_opaque(value: object, module: str) -> bool:
+    kind = type(value)
     has_slots = kind.__dictoffset__ == 0 and (kind.__module__ == module or kind.__module__ in snapshots)
-    return has_slots or kind.__name__ in _PICKLED_TYPES
+    return has_slots or kind.__name__ in _PICKLED_TYPES or is_generator(value)
 
 
 def _holds_settings(value: Any, module: str) -> bool:
@@ -140,9 +143,31 @@ def _holds_settings(value: Any, module: str) -> bool:
     return issubclass(kind, dict | list | set) or (is_own and kind.__dictoffset__ != 0)
 
 
-def is_inside_function(place: Place) -> bool:
-    holders = (snapshots[place[0]].get(place[:end], (None,))[0] for end in range(2, len(place)))
-    return FunctionType in map(type, holders)
+def read_place(place: Place) -> Any:
+    """Return Absent if nothing is there, or the module is not imported."""
+    try:
+        return functools.reduce(lambda holder, key: read_members(holder)[key], place[1:], sys.modules[place[0]])
+    except (KeyError, TypeError):
+        return Absent
+
+
+def list_generators(module: str) -> list[Place]:
+    """Return the places of the random generators that a module has now."""
+    places = [*_pickled[module], *(place for place, value in find_changes(module) if is_generator(value))]
+    return [place for place in dict.fromkeys(places) if is_generator(read_place(place))]
+
+
+def list_members(place: Place) -> Iterator[tuple[Place, Any]]:
+    """Yield the value at a place, in the pieces that `find_changes` would."""
+    holder, members = snapshots[place[0]].get(place, (None, None))
+    if holder is not read_place(place) or members is None:
+        yield place, read_place(place)
+    elif isinstance(members, list):
+        yield (*place, ...), holder.copy()
+    else:
+        for key, value in read_members(holder).items():
+            if not callable(value) and not (type(key) is str and key.startswith("__")):
+                yield from list_members((*place, key))
 
 
 def get_changed_size(place: Place, value: object) -> int:
@@ -157,7 +182,7 @@ def find_changes(module: str, is_quick: bool = True) -> Iterator[tuple[Place, An
         if opaque.has_changed(is_quick):
             yield place, opaque.value
     for place, (holder, before) in snapshots[module].items():
-        now = _read_members(holder)
+        now = read_members(holder)
         if isinstance(before, list):
             if len(now) != len(before) or any(map(operator.is_not, now, before)):
                 yield (*place, ...), now.copy()
@@ -198,6 +223,7 @@ class WatchingLoader(SourceFileLoader):
 def watch_modules() -> None:
     """Take snapshots of the local modules that have none, and of those to come."""
     if WatchingLoader not in sys.meta_path and PathFinder in sys.meta_path:
+        watch_seed()
         sys.meta_path.insert(sys.meta_path.index(PathFinder), WatchingLoader)
         frame: FrameType | None = sys._getframe()
         while frame and frame.f_globals.get("__name__") != "__main__":

@@ -21,6 +21,7 @@ from pathlib import PurePath
 from types import CodeType, FunctionType, ModuleType, SimpleNamespace
 from typing import Any, TypeVar
 
+from ._generators import is_generator
 from ._moved_names import FIRST_MODULES
 from ._pickling import Classes, Pickler, read_source
 from ._project_paths import is_path_in
@@ -40,6 +41,10 @@ class Survey:
         self.classes: Classes = {}
         self.modules: set[str] = set()
         self.texts: set[str] = set()
+        self.names: set[str] = set()
+        """The globals and attributes in the code."""
+        self.generators: dict[int, Any] = {}
+        """The random generators, by id."""
         self.variables: dict[str, object] = {}
         """Globals and values of closures, to name the one that is large or cannot be sent."""
         self.open_sets: list[int] = []
@@ -88,6 +93,7 @@ class Survey:
                 self._statements[ast.unparse(part)] = None
 
     def add_imports(self, code: CodeType) -> None:
+        self.names.update(code.co_names)
         module = ""
         for instruction in dis.get_instructions(code):
             if instruction.opname == "IMPORT_NAME":
@@ -171,6 +177,8 @@ class IdentityPickler(Pickler):
             return tuple, (repr([getattr(value, "co_" + field, None) for field in _CODE_FIELDS.split()]).encode(), [*value.co_consts])
         if isinstance(value, PurePath):
             return type(value), (str(value),)
+        if is_generator(value):
+            self.survey.generators[id(value)] = value
         reduced = super().reducer_override(value)
         if isinstance(value, ModuleType):
             self.survey.modules.add(value.__name__)

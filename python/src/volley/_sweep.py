@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import atexit
 import contextlib
 import functools
 import inspect
@@ -16,6 +15,7 @@ from ._job import Job, _to_yaml
 from ._pickling import is_plain
 from ._plan import Plan, returns_plan_for_dry_run, to_reuse_flags
 from ._sending import Shipment, name_function
+from ._unawaited import finish_at_exit
 from ._warnings import Rules, collects_warnings
 from ._worker import is_callable_class, run_point
 
@@ -47,7 +47,7 @@ def sweep(
     edition: int | None = None,
     **needs: Any,
 ) -> Job | Plan:
-    """Call fn(**point) for each point that is not done yet, and return at once. The job ends with the script, so wait for it.
+    """Call fn(**point) for each point that is not done yet, and return at once. The job ends with the script.
 
     `params` is as in a job file, or a list of points. `metric` is "min NAME" or "max NAME". A dict that `fn` returns
     becomes columns of the results; any other value is the metric, or the column `value`.
@@ -94,13 +94,13 @@ def sweep(
     if dry_run:
         return shipment.preview("run-sweep", keys, needs, entry)
     job = shipment.start("run-sweep", keys, needs, entry)
-    atexit.register(_report_unfinished, job)
+    finish_at_exit(job, functools.partial(_finish_sweep, job))
     return job
 
 
-def _report_unfinished(job: Job) -> None:
-    if job._running_follower() and not job._last_seen().ended:
-        job._log.warn("job-not-awaited", job.id, f"job {job.id} ({job.name}) ends unfinished with the script")
+def _finish_sweep(job: Job) -> None:
+    if job._running_follower():
+        job.wait(check=True)
 
 
 def _write_given_points(given: GivenPoints | None) -> object:

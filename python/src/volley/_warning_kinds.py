@@ -10,31 +10,22 @@ from ._finding import Severity
 
 class Kind(NamedTuple):
     severity: Severity
+    is_error: bool
     is_outside_jobs: bool
     separator: str
     remedy: str
 
 
 KINDS = {
-    "best-column-empty": Kind("warning", True, "; ", ""),
-    "class-never-called": Kind("warning", False, ": ", "give a subclass whose __init__ needs no arguments, or use volley.map_batches, which takes arguments for __init__"),
-    "function-expects-batches": Kind("warning", False, ": ", "volley.map_batches passes whole batches"),
-    "index-has-positions": Kind("warning", False, ": ", "call reset_index(drop=True) before you join, or pass the DataFrame"),
-    "item-urls-not-watched": Kind("warning", False, ". ", "After a change, pass fresh=True or another reuse={\"version\": ...}; files=[] ends this warning"),
-    "items-not-a-list": Kind("warning", False, ": ", "give a list, as from glob.glob, or give a file or pattern to volley.map_batches"),
-    "job-failure-not-checked": Kind("critical", False, "; ", ""),
-    "job-not-awaited": Kind("warning", False, ": ", "call wait() or results() on a sweep"),
-    "large-function": Kind("warning", False, ". ", "Create or load that in the function, or in the __init__ of a class"),
-    "limit-outside-task": Kind("warning", True, "; ", ""),
-    "module-changes-not-sent": Kind("critical", False, "; ", "make them in the task"),
-    "no-items": Kind("warning", False, "; ", ""),
-    "permit-report-refused": Kind("warning", True, "; ", ""),
-    "pool-needs-wait": Kind("info", False, "; ", ""),
-    "pruner-unused": Kind("warning", False, "; ", ""),
-    "random-generator-copied": Kind("critical", False, ": ", "create it in the function"),
-    "records-skipped": Kind("critical", False, "; ", ""),
-    "script-variables-not-passed": Kind("warning", False, ": ", "give passEnv=<names>, or secrets= for a key"),
-    "transform-not-applied": Kind("critical", False, ": ", "pass it as prepare="),
-    "trial-failed": Kind("warning", False, "; ", ""),
-    "volley-imported-late": Kind("warning", False, ": ", "import it first"),
+    "best-column-empty": Kind("warning", False, True, "; ", ""),
+    "function-expects-batches": Kind("warning", False, False, ": ", "volley.map_batches passes whole batches"),
+    "index-has-positions": Kind("warning", False, False, ": ", "call reset_index(drop=True) before you join, or pass the DataFrame"),
+    "item-urls-not-watched": Kind("warning", False, False, ". ", "After a change, pass fresh=True or another reuse={\"version\": ...}; files=[] ends this warning"),
+    "items-not-a-list": Kind("warning", False, False, ": ", "give a list, as from glob.glob, or give a file or pattern to volley.map_batches"),
+    "large-function": Kind("warning", False, False, ". ", "Create or load that in the function, or in the __init__ of a class"),
+    "module-changes-not-sent": Kind("warning", True, False, "; ", "make them in the task"),
+    "no-items": Kind("warning", False, False, "; ", ""),
+    "permit-report-refused": Kind("warning", False, True, "; ", ""),
+    "pruner-unused": Kind("warning", False, False, "; ", ""),
+    "records-skipped": Kind("warning", False, False, "; ", ""),
 }

@@ -87,22 +87,20 @@ class WarningLog:
                 for finding in held:
                     self._print_if_new(finding)
 
-    def warn(
-        self, kind: str, subject: str, text: str, *, remedy: str | None = None, stacklevel: int = 0, is_late: bool = False, **values: str
-    ) -> None:
+    def warn(self, kind: str, subject: str, text: str, *, remedy: str | None = None, stacklevel: int = 0, **values: str) -> None:
         """Report one of the package's own findings, and raise if the rules make it an error.
 
         With a `stacklevel`, it is a UserWarning of the module `warnings`, whose filters decide whether it is repeated.
-        It is stored with the jobs that the call starts from now on, unless it `is_late`: about one that has started.
+        It is stored with the jobs that the call starts from now on.
         """
         finding = self._make_finding(kind, subject, text, remedy, values)
-        if not is_late:
-            self._own[_key_of(finding)] = finding
+        self._own[_key_of(finding)] = finding
         if self._choose_action(kind) == "ignore":
             return
         if finding.severity == "error":
             self._add_shown(finding)
-            error = VolleyError(_to_sentence(kind, text, finding.remedy))
+            allowance = f'; warnings={{"{kind}": "warn"}} allows it' if KINDS[kind].is_error else ""
+            error = VolleyError(_to_sentence(kind, text, finding.remedy) + allowance)
             error.warnings = self.list_shown()
             raise error
         if stacklevel:
@@ -142,6 +140,8 @@ class WarningLog:
             return "warn"
         if kind in self.rules:
             return self.rules[kind]
+        if row.is_error:  # only a rule that names the kind allows it
+            return "error"
         if "all" in self.rules:
             is_spared = self.rules["all"] == "error" and row.severity == "info"
             return "warn" if is_spared else self.rules["all"]

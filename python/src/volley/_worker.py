@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import functools
 import inspect
 import json
 import os
@@ -14,7 +15,7 @@ import time
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from types import CoroutineType
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from . import _task
 from ._errors import VolleyError
@@ -23,12 +24,21 @@ from ._pickling import CallUnpickler, Classes, TaskUnpickler, decode_value, dump
 from ._project_paths import is_exported
 from ._task import Channel, Stopped, to_json
 from ._tracebacks import format_trace
+from ._writers import Writers
+
+if TYPE_CHECKING:
+    from ._streams import Streams
 
 # EX_CONFIG. The command that follows the job then terminates it, with the task's last line as the reason.
 EXIT_CANNOT_LOAD = 78
 # Results wait for those of their batch until a call ends this long after the last answer.
 _ANSWER_SECONDS = 0.05
 _MAX_ROW_BYTES, _MAX_RESULT_BYTES = 1 << 20, 64 << 10
+
+# Those of this process. The first call must come before the function is loaded.
+get_writers = functools.cache(Writers)
+# None: the function draws from no generator that all tasks have a copy of.
+_streams: Streams | None = None
 
 
 @contextlib.contextmanager
@@ -42,18 +52,25 @@ def _exit_unless_loaded() -> Iterator[None]:
 
 
 def main(path: str) -> None:
+    global _streams
     preload_list, is_forked = Path(path).with_name("preload"), False
     if preload_list.exists():
         from ._standby import exit_quickly, preload_and_fork
 
         is_forked = preload_and_fork(preload_list)
+    writers = get_writers()
     with _exit_unless_loaded():
-        entry, function, classes, workdir = TaskUnpickler(Path(path).read_bytes()).load()
+        entry, function, classes, workdir, _streams, writers.has_exit_handlers = TaskUnpickler(Path(path).read_bytes()).load()
         os.chdir(workdir if workdir and not is_exported() else ".")
+        if _streams:
+            _streams.seed_globals()
         if is_callable_class(function):
             function = function()
+        if _streams:
+            _streams.attach(function)
     try:
         entry(function, classes)
+        writers.await_daemons()
     except Exception as error:
         sys.exit(format_trace(error))  # the interpreter's own would lack the source lines
     if is_forked:
@@ -65,11 +82,28 @@ def load_in_child(main_globals: dict[str, Any]) -> None:
     TaskUnpickler(Path(main_globals["__file__"]).with_name("function.pickle").read_bytes(), main_globals).load()
 
 
+def draw_apart(function: object) -> None:
+    if _streams:
+        _streams.draw_apart(function)
+
+
+def _begin_item(record: object) -> None:
+    if _streams:
+        _streams.begin(json.dumps(record, sort_keys=True).encode())
+
+
+def unwrap_partial(function: Any) -> Any:
+    return unwrap_partial(function.func) if isinstance(function, functools.partial) else function
+
+
 def is_callable_class(function: object) -> bool:
-    return isinstance(function, type) and any("__call__" in vars(base) for base in function.__mro__)
+    """It may be a partial of one."""
+    kind = unwrap_partial(function)
+    return isinstance(kind, type) and any("__call__" in vars(base) for base in kind.__mro__)
 
 
 def is_async(function: Any) -> bool:
+    function = unwrap_partial(function)
     return inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(function.__call__)
 
 
@@ -91,6 +125,7 @@ def run_point(function: Any, classes: Classes, *, may_stop: bool, originals: dic
         signal.signal(signal.SIGTERM, _raise_stopped)
     point = json.loads(os.environ.get("VOLLEY_PARAMS", "{}"))
     arguments = {name: originals.get((name, json.dumps(plain, sort_keys=True)), plain) for name, plain in point.items()}
+    _begin_item(point)
     value = _await_result(function(**arguments))
     if value is not None:
         text = to_json(dict(value) if isinstance(value, Mapping) else {os.environ["RESULT_COLUMN"]: value})
@@ -118,6 +153,7 @@ def _log_failure(error: Exception, classes: Classes) -> str:
 def serve_items(function: Any, classes: Classes, *, batch: int) -> None:
     """Run the items of a map, one after the other."""
     channel = Channel()
+    writers = get_writers()
     if _task.sends_requests_through_worker():
         batch = 1  # so the worker knows for which item each request is
     channel.send(to_json({"next": batch}))
@@ -126,8 +162,11 @@ def serve_items(function: Any, classes: Classes, *, batch: int) -> None:
         size, due = 0, time.monotonic() + _ANSWER_SECONDS
         for number, record in enumerate(reply["records"], reply["first"]):
             if answers and (size > _MAX_ROW_BYTES or time.monotonic() > due):
+                writers.settle(channel.send)
                 channel.send(f'{{"done":[{",".join(answers)}]}}')
                 answers, size, due = [], 0, time.monotonic() + _ANSWER_SECONDS
+            if _streams:
+                _begin_item(record)
             try:
                 value = function(record["item"] if "item" in record else decode_value("item", record, classes))
                 answer = f"[{number},{_encode_row(_await_result(value) if type(value) is CoroutineType else value, classes)}]"
@@ -135,6 +174,7 @@ def serve_items(function: Any, classes: Classes, *, batch: int) -> None:
                 answer = to_json([number, None, _log_failure(error, classes)])
             answers.append(answer)
             size += len(answer)
+        writers.settle(channel.send)
         channel.send(f'{{"done":[{",".join(answers)}],"next":{batch}}}')
     if "error" in reply:
         raise VolleyError(reply["error"])
@@ -148,11 +188,14 @@ def serve_items_concurrently(function: Any, classes: Classes, *, batch: int) -> 
 
     async def serve() -> None:
         async for one in items():
+            _begin_item(one[0])
             try:
-                row = _encode_row(await function(decode_value("item", one[0], classes)), classes)
-                one.done([json.loads(row)])
+                row = json.loads(_encode_row(await function(decode_value("item", one[0], classes)), classes))
             except Exception as error:
-                one.fail(_log_failure(error, classes))
+                row = VolleyError(_log_failure(error, classes))
+            assert one._channel
+            get_writers().settle(one._channel.send)
+            one.done([row])
 
     async def serve_all() -> None:
         await asyncio.gather(*(serve() for _ in range(batch)))
@@ -182,6 +225,7 @@ def run_call(call: bytes, *, is_initializer: bool = False) -> bytes:
     """Run a pickled call of an Executor, and return the pickle of its result or Failure."""
     try:
         value = _await_result(CallUnpickler(call).load()())
+        get_writers().flush()
         if is_initializer:
             CallUnpickler.initialized.update(CallUnpickler.script_globals)
         return dumps(None if is_initializer else value)
@@ -206,11 +250,14 @@ def serve_calls(address: str) -> None:
 
     with _exit_unless_loaded():
         script = Client(address)
+    os.dup(script.fileno())  # the script waits until the exit closes it
+    writers = get_writers()
     with contextlib.suppress(EOFError, ConnectionError):
         script.send_bytes(run_call(script.recv_bytes()))
         script.send_bytes(run_call(script.recv_bytes(), is_initializer=True))
         while True:
             script.send_bytes(run_call(script.recv_bytes()))
+    writers.await_daemons()
 
 
 def run_remote_call(function: object, classes: Classes, *, initializer: bytes, call: bytes, output: str) -> None:

@@ -22,9 +22,10 @@ from volley._failure import Failure
 from volley._job import start
 from volley._pickling import dumps, loads
 from volley._sending import name_function
-from volley._settings import attach_settings, find_settings
-from volley._sources import parse_source, warn_of_environment
+from volley._settings import attach_settings, find_process_settings, find_settings
+from volley._sources import parse_source
 from volley._survey import Survey
+from volley._variables import list_passed_variables
 from volley._warnings import WarningLog, to_rules_by_kind
 
 from . import VolleyLauncher
@@ -58,14 +59,15 @@ def run_batch(launcher: VolleyLauncher, batch: Sequence[Sequence[str]], first_nu
     with WarningLog(rules).collect():
         with open(folder / "batch", "wb") as file:  # volley would search a .pickle for files to watch
             pickle.dump(sys.path, file)
-            file.write(_pickle_runs(launcher, runs))
-        job = start(_describe_sweep(launcher, file.name, runs), fresh=True, on=settings.pool).wait()
+            data, variables = _pickle_runs(launcher, runs)
+            file.write(data)
+        job = start(_describe_sweep(launcher, file.name, runs, variables), fresh=True, on=settings.pool).wait(check=False)
     log.info("%s", job._summary_without_warnings().rstrip())
     return [_read_return(folder / f"{number}.pickle", runs[number], f"{job.id}:{number - first_number}") for number in runs]
 
 
-def _pickle_runs(launcher: VolleyLauncher, runs: dict[int, list[str]]) -> bytes:
-    """Return the function for tasks, then its data. Configs are composed now: their files may be edited while runs wait."""
+def _pickle_runs(launcher: VolleyLauncher, runs: dict[int, list[str]]) -> tuple[bytes, list[str]]:
+    """Return the function for tasks with its data, and `passEnv`. Configs are composed now: their files may be edited while runs wait."""
     global _first_launcher
     context, main, survey = launcher.hydra_context, vars(sys.modules["__main__"]), Survey()
     configs = {number: context.config_loader.load_sweep_config(launcher.config, overrides) for number, overrides in runs.items()}
@@ -81,32 +83,34 @@ def _pickle_runs(launcher: VolleyLauncher, runs: dict[int, list[str]]) -> bytes:
     job = {**launcher.settings.job, "on": launcher.settings.pool}
     if script:
         given = {**job, "env": [job.get("env"), *script.environment, *list_own_variables()]}
-        warn_of_environment(text + Path(script.file).read_text(errors="replace"), [*targets, *parse_source(script.file).imported], given)
-        return pickle.dumps(run_script) + pickle.dumps((script, name_function(launcher.task_function), dumps(context, classes), pickled))
+        source = parse_source(script.file)
+        data = pickle.dumps((script, name_function(launcher.task_function), dumps(context, classes), pickled))
+        return pickle.dumps(run_script) + data, list_passed_variables(text + source.text, [*targets, *source.imported], given)
     # For `_target_: __main__.Model`. A spawned process imports the __file__.
     names = {name: main[name] for name in ("__file__", *re.findall(r"\b__main__\.(\w+)", text)) if name in main}
     survey.digest((launcher.task_function, names))
     modules = survey.modules.union(targets)
     # The script's top does not run in a task, but may have set variables for its config.
     variables = {name: os.environ[name] for name in list_own_variables().intersection(re.findall(r"oc\.env:\s*(\w+)", text))}
-    warn_of_environment(text + survey.program(), modules, {**job, "env": [job.get("env"), *variables]})
+    passed = list_passed_variables(text + survey.program(), modules, {**job, "env": [job.get("env"), *variables]})
     parts = context, launcher.task_function, Singleton.get_state(), names, variables, pickled
-    return pickle.dumps(run_task) + dumps(attach_settings(parts, find_settings(modules, survey.variables)))
+    settings = find_settings(modules, survey.variables, survey.names) | find_process_settings(modules)
+    return pickle.dumps(run_task) + dumps(attach_settings(parts, settings)), passed
 
 
-def _describe_sweep(launcher: VolleyLauncher, batch_file: str, runs: dict[int, list[str]]) -> dict[str, Any]:
+def _describe_sweep(launcher: VolleyLauncher, batch_file: str, runs: dict[int, list[str]], variables: list[str]) -> dict[str, Any]:
     settings = launcher.settings
     resources = {"cpu": settings.cpu, "gpu": settings.gpu, "memory": settings.memory}
     return {
         "name": re.sub(r"[^A-Za-z0-9_.-]", "_", launcher.config.hydra.job.name).lstrip("_.-")[:128] or "hydra",
         # The task reads its overrides from the file. Those here are for `ps` and `volley show`.
         "command": [sys.executable, "-c", _BOOTSTRAP, batch_file, "{job_num}", "{args:hydra}"],
-        "passEnv": [name for name in ("PYTHONPATH", "LD_LIBRARY_PATH") if name in os.environ],
         "workdir": os.getcwd(),
         "sweep": {"sampler": "list", "points": [{**_to_params(overrides), "job_num": number} for number, overrides in runs.items()]},
         "resources": {name: amount for name, amount in resources.items() if amount},
         "concurrency": settings.concurrency,
         **settings.job,
+        "passEnv": list(dict.fromkeys([*(name for name in ("PYTHONPATH", "LD_LIBRARY_PATH") if name in os.environ), *variables])),
     }
 
 

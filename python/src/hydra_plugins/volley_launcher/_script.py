@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from volley._pickling import Classes
 from volley._snapshots import is_local
 from volley._sources import parse_source
+from volley._variables import find_read_variables
 
 
 class Script(NamedTuple):
@@ -43,7 +44,7 @@ def find_script() -> Script | None:
     module = spec.name.removesuffix(".__main__") if spec else None
     for position, word in enumerate(sys.orig_argv[1:], 2):
         if word == module if module else os.path.abspath(word) == os.path.abspath(file):
-            read = set(parse_source(file).environment_at_import) - list_own_variables()
+            read = find_read_variables(parse_source(file).at_import) - list_own_variables()
             return Script(file, module, sys.orig_argv[position:], {name: os.environ[name] for name in read if name in os.environ})
     return None
 

@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import functools
 from typing import Any, NamedTuple
 
 from .._worker import is_callable_class
@@ -24,10 +23,6 @@ class BatchOptions(NamedTuple):
     to_files: tuple[FilePattern, ...] = ()
 
 
-def unwrap_partial(function: Any) -> Any:
-    return unwrap_partial(function.func) if isinstance(function, functools.partial) else function
-
-
 class BatchLoader:
     """Returns the function, `prepare`, and any `prepare_each`. Of a class, or a partial of a class, it makes an instance."""
 
@@ -35,4 +30,4 @@ class BatchLoader:
         self.__name__, self._functions = name, functions
 
     def __call__(self) -> list[Any]:
-        return [function() if is_callable_class(unwrap_partial(function)) else function for function in self._functions]
+        return [function() if is_callable_class(function) else function for function in self._functions]

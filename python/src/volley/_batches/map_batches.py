@@ -26,9 +26,9 @@ from .._progress import Display
 from .._sending import Shipment, name_function, scratch_folder
 from .._tracebacks import hide_quoted_cause
 from .._warnings import Rules, collects_warnings, current_log
-from .._worker import is_callable_class
+from .._worker import is_callable_class, unwrap_partial
 from .file_patterns import list_folders, parse_patterns
-from .function import BatchLoader, BatchOptions, unwrap_partial
+from .function import BatchLoader, BatchOptions
 from .libraries import LIBRARIES, require_libraries
 from .serve import serve_batches
 from .source import to_map_keys
@@ -116,7 +116,7 @@ def map_batches(
         require_libraries("map_batches")
     table = _locate_table(to)
     loader = _to_loader(fn, prepare, init, prepare_each)
-    shipment = Shipment(loader)
+    shipment = Shipment(loader, guesses_draws=False)
     shipment.flags += to_reuse_flags(keep_done, accept, needs)
     shipment.code_arguments = dict(zip(("fn", "prepare", "prepare_each"), loader._functions, strict=False))
     shipment.flags.append(f"--kept-columns={json.dumps(kept)}")
@@ -198,7 +198,7 @@ def _to_loader(function: Any, prepare: Any, init: object, prepare_each: Any = No
         if not callable(given):
             raise TypeError(f"{name} is a {type(given).__name__}: want a function or a class")
     name, is_class = name_function(function), isinstance(unwrap_partial(function), type)
-    if is_class and not is_callable_class(unwrap_partial(function)):
+    if is_class and not is_callable_class(function):
         raise TypeError(f"the class {name} needs a method __call__(self, batch)")
     if init is not None:
         if not is_class:

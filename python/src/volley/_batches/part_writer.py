@@ -61,6 +61,10 @@ class PartWriter:
         if errors:
             self._enqueue(errors)
 
+    def send(self, line: str) -> None:
+        """Send a line that the worker must have before the answers that follow."""
+        self._channel.send(line)
+
     def flush(self) -> None:
         """Close the part, and wait until the worker has been told of it."""
         if os.getpid() == self._channel.pid:  # a forked child has no thread that writes

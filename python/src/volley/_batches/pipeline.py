@@ -14,7 +14,7 @@ from .._exit import UnusableResult
 from .._failure import Failure
 from .._pickling import Classes
 from .._task import Channel, announce_repeat, to_json
-from .._worker import _await_result, _log_failure, is_async
+from .._worker import _await_result, _log_failure, get_writers, is_async
 from .cell_files import drop_hidden
 from .function import BatchOptions
 from .key_watch import KeyWatch
@@ -128,6 +128,7 @@ class BatchPipeline:
         await asyncio.gather(*(serve() for _ in range(calls)))
 
     def _write_result(self, records: Records, result: Any) -> None:
+        get_writers().settle(self._writer.send)
         errors = {}
         if isinstance(result, list | tuple) and len(result) == len(records.ids):
             errors = {number: row for number, row in zip(records.ids, result, strict=True) if isinstance(row, Exception)}

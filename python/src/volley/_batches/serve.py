@@ -8,7 +8,7 @@ import importlib
 from .._exit import UnusableResult, exit_process
 from .._pickling import Classes
 from .._tracebacks import format_trace
-from .._worker import _exit_unless_loaded
+from .._worker import _exit_unless_loaded, draw_apart
 from .function import BatchLoader, BatchOptions
 from .libraries import require_libraries
 
@@ -22,6 +22,7 @@ def serve_batches(load: BatchLoader, classes: Classes, *, options: BatchOptions)
         if options.format == "pandas":  # a loaded model should not wait for that
             importlib.import_module("pandas")
         function, prepare, *prepare_each = load()
+        draw_apart(function)  # the records that share a batch differ from run to run
     try:
         BatchPipeline(function, prepare, options, classes, *prepare_each).run()
     except UnusableResult as error:

@@ -13,7 +13,6 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from .._warnings import current_log
 from .columns import copy_column, to_arrow, widen_table
 from .libraries import is_instance
 from .reader import is_encoded_media
@@ -181,12 +180,11 @@ def _read_pandas(frame: Any, columns: Columns) -> Iterator[pa.Table]:
 
 
 def _read_hugging_face(dataset: Any, columns: Columns) -> Iterator[pa.Table]:
-    """Nothing is decoded. Media that are only paths get the content of their files."""
+    """Nothing is decoded, except for a transform. Media that are only paths get the content of their files."""
     from datasets.table import embed_table_storage
 
-    if getattr(dataset, "format", {}).get("type") == "custom":
-        current_log().warn("transform-not-applied", "source", "the transform of the Dataset is not applied", stacklevel=2)
-    if dataset.features is None:  # a stream after map()
+    has_transform = getattr(dataset, "format", {}).get("type") == "custom"
+    if has_transform or dataset.features is None:  # the latter is a stream after map()
         yield from _read_items(dataset, columns)
         return
     dataset = dataset.with_format("arrow").select_columns(_choose_columns(dataset.features, columns))
