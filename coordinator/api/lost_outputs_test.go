@@ -15,7 +15,6 @@ import (
 	"github.com/volley-batch/volley/coordinator/dispatch/workertest"
 	"github.com/volley-batch/volley/internal/data/filelist"
 	"github.com/volley-batch/volley/internal/data/objstore"
-	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -60,7 +59,7 @@ func TestTasksWithLostOutputsRunAgain(t *testing.T) {
 		}
 	}
 	runAfter(nil, 0, "")
-	runAfter(os.Rename(dir, dir+".away"), 3, finding.OutputsNotChecked.Name)
+	runAfter(os.Rename(dir, dir+".away"), 3, "")
 	runAfter(os.Rename(dir+".away", dir), 3, "")
 	var key string
 	for o, err := range objects.List(c.Ctx, "files/") {

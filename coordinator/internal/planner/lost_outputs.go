@@ -4,7 +4,6 @@ package planner
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -12,7 +11,6 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/inventory"
-	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -24,13 +22,13 @@ const outputPatience = 5 * time.Second
 const (
 	reasonLostOutputs = "its outputs are lost"
 	lostOutputsReason = "the outputs of %d of them are lost"
-	uncheckedHint     = "not all earlier outputs could be checked, because the store or a coordinator is away or slow; their results are reused"
 )
 
 // FindLostFunc returns those of the digests of outputs whose content is certainly gone. An error means that there may be more.
 type FindLostFunc func(ctx context.Context, digests [][]byte, patience time.Duration) ([][]byte, error)
 
-// outputChecker finds the results of earlier jobs whose outputs are gone, for one plan.
+// outputChecker finds the results of earlier jobs whose outputs are gone, for one plan. Outputs that cannot be checked
+// in time count as stored, so that a store which is away runs nothing again.
 type outputChecker struct {
 	engine   request.Engine
 	blobs    dataset.Blobs
@@ -52,8 +50,6 @@ type outputChecker struct {
 	// isLost has the digests that were searched for. Jobs that reuse results share most of them.
 	isLost map[string]bool
 	spent  time.Duration
-	// isIncomplete says that some outputs count as stored without proof.
-	isIncomplete bool
 }
 
 // findOwnersOfLost returns the tasks whose results, and the records whose rows, list an output that is gone.
@@ -67,7 +63,6 @@ func (c *outputChecker) findOwnersOfLost(ctx context.Context, j *earlierJob) (ta
 		return tasks, records, nil
 	}
 	if c.spent > 2*outputPatience {
-		c.isIncomplete = true
 		return tasks, records, nil
 	}
 	var unknown [][]byte
@@ -83,15 +78,14 @@ func (c *outputChecker) findOwnersOfLost(ctx context.Context, j *earlierJob) (ta
 			}
 		}
 	}
+	// After an error the rest counts as stored. The state refuses the results of a removed job by itself.
 	err = jobresults.EachFileByOwner(ctx, c.engine, c.blobs, j.ID, collectIn(tasks), collectIn(records))
 	if err == nil {
 		lost := c.searchFor(ctx, unknown)
 		if len(lost) > 0 { // rare, so the owners were not kept in memory
-			err = jobresults.EachFileByOwner(ctx, c.engine, c.blobs, j.ID, collectIn(tasks), collectIn(records))
+			_ = jobresults.EachFileByOwner(ctx, c.engine, c.blobs, j.ID, collectIn(tasks), collectIn(records))
 		}
 	}
-	// The state refuses the results of a removed job by itself.
-	c.isIncomplete = c.isIncomplete || err != nil && !errors.Is(err, jobresults.ErrJobRemoved)
 	incomplete, err := c.left.findIncomplete(ctx, j, hasFiles)
 	if err != nil {
 		return nil, nil, err
@@ -115,8 +109,8 @@ func (c *outputChecker) findOwnersOfLost(ctx context.Context, j *earlierJob) (ta
 // searchFor notes and returns which of the digests are lost.
 func (c *outputChecker) searchFor(ctx context.Context, digests [][]byte) [][]byte {
 	began := time.Now()
-	lost, err := c.findLost(ctx, digests, outputPatience)
-	c.spent, c.isIncomplete = c.spent+time.Since(began), c.isIncomplete || err != nil
+	lost, _ := c.findLost(ctx, digests, outputPatience) // the others count as stored
+	c.spent += time.Since(began)
 	for _, d := range lost {
 		c.isLost[string(d)] = true
 	}
@@ -206,13 +200,6 @@ func (c *outputChecker) dropLostTasks(ctx context.Context, p *plan, jobs map[uin
 		p.response.Reasons = append(p.response.Reasons, fmt.Sprintf(c.lostReason(), dropped))
 	}
 	return nil
-}
-
-// warnIfIncomplete adds a hint, and no reason, since a flow takes a reason for a change.
-func (c *outputChecker) warnIfIncomplete(p *plan) {
-	if c.isIncomplete {
-		p.response.Warnings = append(p.response.Warnings, finding.OutputsNotChecked.New("", uncheckedHint))
-	}
 }
 
 // tasksOfRecords returns the tasks that have any of the records.

@@ -172,7 +172,6 @@ func (pl *Planner) planReuse(ctx context.Context, p *points.Points, removed *rem
 		now.outputs.joinedJob = out.response.GetLiveJobId()
 	}
 	warnOfRivalJob(out, p.Spec, jobs)
-	defer now.outputs.warnIfIncomplete(out)
 	defer noteLaterWriter(out, now, jobs)
 	defer checkPaidRepeat(out, now, jobs)
 	now.runs, err = judgeTableRuns(ctx, pl.maps.blobs, now, jobs, out)

@@ -63,7 +63,7 @@ func mayGainByReread(now, before *volleyv1.JobSpec) bool {
 }
 
 // rereadResults applies the job's metric and outputs to the results that it takes from jobs with others. A task for which
-// that fails runs again, unless the user has asked to keep results.
+// that fails runs again, unless the user has asked to keep results and it has all outputs.
 func rereadResults(ctx context.Context, pl *Planner, p *plan, now *comparison, forSubmit bool) error {
 	if !reuse.CanReread(now.Spec) {
 		return nil
@@ -89,8 +89,10 @@ func rereadResults(ctx context.Context, pl *Planner, p *plan, now *comparison, f
 				return err
 			}
 			run.failure = task.reread(reading)
+			run.lacksOutputs = task.lacksOutputs
 			if size.Add(int64(proto.Size(run.Reread))) > maxRereadBytes {
 				run.Reread, run.Metric, run.failure = nil, nil, errTooMuchToReread
+				run.lacksOutputs = reuse.AddsOutputs(now.Spec, task.before)
 			}
 			run.origin = task.origin
 			return nil
@@ -107,8 +109,9 @@ func rereadResults(ctx context.Context, pl *Planner, p *plan, now *comparison, f
 type rereadRun struct {
 	*journalv1.Reuse
 	isToRead bool
-	// lacksEarlierValues is that of taskRereader.
+	// lacksEarlierValues and lacksOutputs are those of taskRereader.
 	lacksEarlierValues bool
+	lacksOutputs       bool
 	failure            error
 	origin             state.TaskRef // the task that has run
 }
@@ -135,7 +138,7 @@ func splitForReread(reused []*journalv1.Reuse, now *comparison) (runs []*rereadR
 				runs = append(runs, &rereadRun{Reuse: nthOf(r, n), isToRead: lacks, lacksEarlierValues: lacks})
 			}
 		case needsReread(now.Spec, before):
-			runs = append(runs, &rereadRun{Reuse: r, failure: errTooMuchToReread})
+			runs = append(runs, &rereadRun{Reuse: r, failure: errTooMuchToReread, lacksOutputs: reuse.AddsOutputs(now.Spec, before)})
 		default:
 			runs = append(runs, &rereadRun{Reuse: r})
 		}
@@ -180,7 +183,8 @@ func settleRereads(p *plan, now *comparison, runs []*rereadRun) {
 		} else if isNeeded {
 			counts["applied without a new run"]++
 		}
-		if run.failure == nil || keepsAll || !isNeeded {
+		isKeptAnyway := keepsAll && !run.lacksOutputs
+		if run.failure == nil || isKeptAnyway || !isNeeded {
 			p.reuse = append(p.reuse, run.Reuse)
 			continue
 		}
@@ -196,7 +200,7 @@ func settleRereads(p *plan, now *comparison, runs []*rereadRun) {
 	// From its last checkpoint, a task would neither print nor write again what is missing.
 	p.sources = sourcesWithout(p.sources, dropped)
 	for _, run := range runs {
-		if errors.Is(run.failure, errInCheckpoint) && !keepsAll {
+		if errors.Is(run.failure, errInCheckpoint) {
 			p.response.ResumesForOutputs = true
 			p.addCheckpointSource(run.origin.Job, run.GetFirst(), run.origin.Index, 1)
 		}

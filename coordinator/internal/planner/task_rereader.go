@@ -60,6 +60,8 @@ type taskRereader struct {
 	findings []*volleyv1.Finding
 
 	hasNewSeries bool
+	// lacksOutputs says that the added outputs cannot be had without a run.
+	lacksOutputs bool
 }
 
 // load reads the recorded result, without the parts that are lost.
@@ -129,8 +131,9 @@ func (t *taskRereader) reread(ctx context.Context) error {
 	if reuse.AddsOutputs(spec, t.before) {
 		outputsErr = t.addOutputs(ctx)
 	}
-	if outputsErr != nil {
-		t.addRemark(finding.AddedOutputsNotKept.New("", "the added outputs are not kept: "+outputsErr.Error()))
+	t.lacksOutputs = outputsErr != nil
+	if t.lacksOutputs && t.now.keepsAllResults() { // the metric alone would run nothing again
+		return outputsErr
 	}
 	if !needsReread(spec, t.before) && !t.hasNewSeries && t.reason == t.lastAttempt().GetReason() {
 		return nil
@@ -424,6 +427,11 @@ func (t *taskRereader) addOutputs(ctx context.Context) error {
 	if m := t.now.Spec.GetMultiNode(); m.GetShareFiles() && m.GetNodes() > 1 {
 		return errors.New("its files are spread over several nodes")
 	}
+	// A checkpoint brings only the files that its job keeps.
+	hasResumed := len(t.chain.attempts) > 1
+	if hasResumed && !t.before.GetKeepsWritten() && addsOutputsBesideCheckpoint(t.now.Spec, t.before) {
+		return errors.New("it has resumed, and what it wrote to the added outputs before that is gone")
+	}
 	paths, err := t.now.OutputPaths(t.reuse.GetFirst())
 	if err != nil {
 		return err
@@ -461,9 +469,6 @@ func (t *taskRereader) addOutputs(ctx context.Context) error {
 	}
 	t.files = files
 	t.dropRemarks(finding.FilesLeftBehind, finding.FileNotInOutputs, finding.OutputsMatchNothing)
-	if len(t.attempts) > 1 && t.before.GetCheckpoint() != nil {
-		t.addRemark(finding.AddedOutputsPartial.New("", "the added outputs are only those that its last attempt has left"))
-	}
 	return nil
 }
 

@@ -94,8 +94,21 @@ func TestRereadReplacesFindingsByKind(t *testing.T) {
 	_ = task.reread(t.Context()) // the pattern cannot be applied to a task that was stopped
 	result := task.reuse.GetReread()
 	findingtest.WantKind(t, finding.MetricChangeNotApplied, result.GetFindings()...)
-	findingtest.WantKind(t, finding.AddedOutputsPartial, result.GetFindings()...)
-	if len(result.GetFindings()) != 3 || result.GetRemark() != strings.Join(finding.Sentences(result.GetFindings()), "; ") {
+	if len(result.GetFindings()) != 2 || result.GetRemark() != strings.Join(finding.Sentences(result.GetFindings()), "; ") {
 		t.Errorf("got %v", result)
+	}
+}
+
+func TestResumedTaskRunsAgainForAddedOutputs(t *testing.T) {
+	t.Parallel()
+	for before, want := range map[string]bool{`checkpoint {dir: "saves"}`: true, `checkpoint {dir: "saves"} keeps_written: true`: false} {
+		now, j := compareSpecs(t, `outputs {files: "plot"} checkpoint {dir: "saves"}`, before)
+		task := &taskRereader{
+			planner: &Planner{Tasks: nodeWithoutLogs{}}, now: now, before: j.Spec, reuse: &journalv1.Reuse{}, values: new(results.Object),
+			attempts: make([]*volleyv1.Attempt, 2), chain: attemptChain{attempts: make([]chainedAttempt, 2)},
+		}
+		if err := task.reread(t.Context()); (err != nil) != want || task.lacksOutputs != want {
+			t.Errorf("after %s: %v; want a new run: %t", before, err, want)
+		}
 	}
 }

@@ -140,6 +140,7 @@ func (c *comparer) judge(j *Job) (v Verdict) {
 	p := newPair(c, j)
 	v.assumptions = c.packages.completePackages(p)
 	compareNamedPaths(p, &v)
+	compareGoneOutputs(p, &v)
 	if !p.acceptsEdits() {
 		compareFormerPaths(p, &v)
 		compareExtraFiles(p, &v)

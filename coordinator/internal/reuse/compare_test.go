@@ -123,11 +123,13 @@ func TestCompare(t *testing.T) {
 				}
 			}
 			found := append(verdicts[0].Warnings, OutputHints(tt.now, tt.earlier)...)
-			if tt.hint != "" {
-				kinds := map[string]*finding.Kind{"ignore": finding.ChangedWhileRunning, "watch": finding.CountsAsOutput}
-				findingtest.WantKind(t, kinds[tt.hint], found...)
+			if tt.hint == "watch" {
+				findingtest.WantKind(t, finding.CountsAsOutput, found...)
 			}
 			hints := findingtest.Lines(found...)
+			if changes := strings.Join(verdicts[0].Changes, ""); strings.Contains(changes, "while it ran") {
+				hints += changes
+			}
 			if got != tt.want || (hints == "") != (tt.hint == "") || !strings.Contains(hints, tt.hint) {
 				t.Errorf("got %s with hints %q, want %s with %q: %+v", got, hints, tt.want, tt.hint, verdicts)
 			}

@@ -20,6 +20,7 @@
 //	writerRules           Who has changed it between two jobs?
 //	historyRules          Is it, by the records of all jobs since?
 //	scopeRules            Does a change concern all tasks?
+//	goneOutputRules       Do tasks run again for an output that was removed?
 //	formerPathRules       Is it a change that a path is no longer named?
 //	extraFileRules        Does a changed file count that nothing names?
 //	inPlaceRules          Has a path changed that tasks have used in place, and that nothing names?

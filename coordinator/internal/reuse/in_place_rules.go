@@ -133,10 +133,11 @@ func compareUsedInPlace(p *pair, v *Verdict) {
 		case inPlaceIsGone:
 			v.Changes = append(v.Changes, p.describe(name, "was removed"))
 		case inPlaceIsChanged:
-			v.Changes = append(v.Changes, p.describe(name, "changed"))
+			change := p.describe(name, "changed")
 			if j.wasRunning(state.GetChangedAt()) {
-				v.Warnings = append(v.Warnings, ignoreHint(&volleyv1.WatchedPath{Path: name}, j.ID))
+				change += describeOwnWriting(&volleyv1.WatchedPath{Path: name})
 			}
+			v.Changes = append(v.Changes, change)
 		}
 	}
 }

@@ -77,26 +77,73 @@ func FindOutputs(now *Job, earlier []*Job) (outputs []string) {
 	return outputs
 }
 
-// OutputHints names the first output that is gone, and the first that has changed while no job ran, or is
-// taken for one by its time alone. None of that runs a task again, which the user may expect.
-func OutputHints(now *Job, earlier []*Job) (hints []*volleyv1.Finding) {
+// OutputHints names the first output that has changed while no job ran, or is taken for one by its time alone.
+// Neither runs a task again, which the user may expect.
+func OutputHints(now *Job, earlier []*Job) []*volleyv1.Finding {
 	relateJobs(now, earlier)
-	var gone, changed bool
 	for _, path := range now.Spec.GetProvenance().GetOutputs() {
 		switch w := now.recordedPath(path); {
-		case len(w.GetDigest()) == 0:
-			if !gone {
-				hints = append(hints, finding.WrittenFileGone.New(path, path+", which this job has written, is gone"))
-			}
-			gone = true
-		case changed || !isNewsTo(earlier[0], w) || anyDependentHasWritten(earlier, w):
+		case len(w.GetDigest()) == 0 || !isNewsTo(earlier[0], w) || anyDependentHasWritten(earlier, w):
 		case !slices.ContainsFunc(earlier, func(j *Job) bool { return j.wasRunning(w.GetChangedAt()) }):
-			hints, changed = append(hints, watchHint(w, "counts as an output of this job, so its change runs no task again")), true
+			return finding.Append(nil, watchHint(w, "counts as an output of this job, so its change runs no task again"))
 		case !w.GetMayWrite() && w.FileSize == nil && !slices.Contains(earlier[0].Spec.GetProvenance().GetOutputs(), path):
-			hints, changed = append(hints, watchHint(w, "got its first files while the job ran, and counts as its output")), true
+			return finding.Append(nil, watchHint(w, "got its first files while the job ran, and counts as its output"))
 		}
 	}
-	return hints
+	return nil
+}
+
+// goneOutputRules say whether tasks run again for an output that has no files any more.
+var goneOutputRules = Rules[*pathCase, bool]{
+	// Volley restores what it keeps: the files in copies of the project, and those that the job has chosen.
+	{"gone-but-kept", (*pathCase).isKeptByVolley, false},
+	// A later step, or whoever takes the results of a schedule, may remove the files when it has used them.
+	{"gone-from-recurring-work", func(c *pathCase) bool { return isStepOrScheduled(c.now.Spec) }, false},
+	// reuse.ignore says so.
+	{"gone-and-ignored", func(c *pathCase) bool { return provenance.Ignores(c.now.Spec.GetProvenance().GetIgnore(), c.name) }, false},
+	// Tasks may remove their own scratch files, so only those count that were seen at this job's submit or a later one.
+	{"gone-since-job", (*pathCase).wasSeenSinceJob, true},
+	// The job has already run without them.
+	{"gone-before-job", nil, false},
+}
+
+func (c *pathCase) isKeptByVolley() bool {
+	spec := c.now.Spec
+	isInCopy := spec.GetWorkdir() == "" && !filepath.IsAbs(c.name)
+	hasChosen := spec.GetOutputs() != nil || spec.GetResults() != nil
+	return isInCopy || hasChosen || c.now.hasDeliveredTo(c.name)
+}
+
+func isStepOrScheduled(spec *volleyv1.JobSpec) bool {
+	return spec.GetStepOf() != nil || spec.GetFiring() != nil || spec.GetRunLink() != nil
+}
+
+// wasSeenSinceJob is false for files that a dependent has made, which no task of the job would write again.
+func (c *pathCase) wasSeenSinceJob() bool {
+	earlier := c.comparer.earlier
+	i := slices.IndexFunc(earlier, func(j *Job) bool { return len(j.recordedPath(c.name).GetDigest()) > 0 })
+	if i < 0 || earlier[i].ID < c.job.ID {
+		return false
+	}
+	seen := earlier[i].recordedPath(c.name)
+	return !slices.ContainsFunc(earlier, func(j *Job) bool { return j.dependentHasMade(seen) })
+}
+
+// compareGoneOutputs adds the outputs that only another run can bring back.
+func compareGoneOutputs(p *pair, v *Verdict) {
+	for _, name := range p.now.Spec.GetProvenance().GetOutputs() {
+		c := newPathCase(p, name)
+		isGone := c.was != nil && len(c.is.GetDigest()) == 0
+		if !isGone || !p.job.HasResults || !decide(p.now, goneOutputRules, c) {
+			continue
+		}
+		reason := name + ", which the job has written, is gone"
+		if tasks := c.namingTasks(); tasks != nil {
+			v.Stale = append(v.Stale, StaleTasks{Tasks: tasks, Reason: reason})
+		} else {
+			v.Changes = append(v.Changes, reason)
+		}
+	}
 }
 
 // markOverwritten notes which jobs have written the outputs last. What only one task names has then lost
@@ -148,10 +195,8 @@ func watchHint(w *volleyv1.WatchedPath, what string) *volleyv1.Finding {
 	return warnOfPath(finding.CountsAsOutput, w.GetPath(), what)
 }
 
-func ignoreHint(w *volleyv1.WatchedPath, job uint64) *volleyv1.Finding {
-	path := w.GetPath()
-	if w.GetChangedEntry() != "" {
-		path += "/" + w.GetChangedEntry()
-	}
-	return warnOfPath(finding.ChangedWhileRunning, path, fmt.Sprintf("changed while job %d ran", job))
+// describeOwnWriting continues the reason for a path that has changed while the job ran. If the job has done that
+// itself, each run repeats all tasks.
+func describeOwnWriting(w *volleyv1.WatchedPath) string {
+	return ", while it ran (if the job writes " + filepath.Join(w.GetPath(), w.GetChangedEntry()) + ", name that in reuse.ignore)"
 }

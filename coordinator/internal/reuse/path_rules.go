@@ -76,6 +76,8 @@ type pathCase struct {
 	is, was *volleyv1.WatchedPath
 	// history is set for historyRules.
 	history history
+	// remark ends the reason of a change. compareStates sets it.
+	remark string
 }
 
 func newPathCase(p *pair, name string) *pathCase {
@@ -164,7 +166,7 @@ func addChange(c *pathCase, v *Verdict) {
 		v.NewInputs = append(v.NewInputs, c.name)
 	}
 	v.ChangedPaths = append(v.ChangedPaths, c.name)
-	reason := c.describe(c.name, what) + c.namePackages(c.name)
+	reason := c.describe(c.name, what) + c.namePackages(c.name) + c.remark
 	if decide(c.now, scopeRules, c) {
 		v.Changes = append(v.Changes, reason)
 	} else {

@@ -140,13 +140,10 @@ const (
 	extraIsNoChange extraOutcome = iota
 	extraIsChange
 	extraMayYetBeChange
-	extraIsWorthAHint
 )
 
 // extraFileRules judge a changed file that tasks get although nothing names it. It counts if the record shows its use.
 var extraFileRules = Rules[fileCase, extraOutcome]{
-	// Whoever deletes .ipynb_checkpoints may do so because the program took it for data.
-	{"listed-litter-was-removed", func(c fileCase) bool { return c.Is == nil && c.isUnopenedLitter(c.Name) && c.showsUse(c.Change) }, extraIsWorthAHint},
 	// .DS_Store and the like come and go while somebody looks at a folder, also at one that tasks list.
 	{"litter", func(c fileCase) bool { return c.isUnopenedLitter(c.Name) }, extraIsNoChange},
 	// The identity of a record covers the files that it names, unless the program has used one before any record named it.
@@ -189,7 +186,6 @@ func compareExtraFiles(p *pair, v *Verdict) {
 	if len(p.job.Reads) == 0 {
 		return // it had no extra files, and did not miss them
 	}
-	hasLitterHint := false
 	for _, file := range p.inputs.Changes {
 		isExtraInBoth := isExtra(cmp.Or(file.Is, file.Was)) && !inputdiff.IsNamed(file.Was)
 		if !isExtraInBoth || (fileCase{p, file}).hasSameIdentity() {
@@ -197,13 +193,6 @@ func compareExtraFiles(p *pair, v *Verdict) {
 		}
 		outcome := decide(p.now, extraFileRules, fileCase{p, file})
 		if outcome == extraIsNoChange || p.isJudgedElsewhere(file.Name) || p.isRewrittenByJob(file.Name) {
-			continue
-		}
-		if outcome == extraIsWorthAHint {
-			if !hasLitterHint && p.job == p.comparer.earlier[0] {
-				v.Warnings = append(v.Warnings, finding.ListedFileRemoved.New(file.Name, p.describe(file.Name, "was removed")+", which runs nothing again"))
-			}
-			hasLitterHint = true
 			continue
 		}
 		what := "changed"

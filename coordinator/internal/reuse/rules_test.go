@@ -28,12 +28,12 @@ type row struct {
 }
 
 // kindsOfRules has what users are told of a decision.
-var kindsOfRules = map[string]*finding.Kind{"listed-litter-was-removed": finding.ListedFileRemoved, "work-of-the-same-day": finding.DayStaysDone}
+var kindsOfRules = map[string]*finding.Kind{"work-of-the-same-day": finding.DayStaysDone}
 
 func TestRules(t *testing.T) {
 	t.Parallel()
 	var names []string
-	for _, r := range slices.Concat(pathRows(), stateRows(), readRows(), inPlaceRows(), jobRows(), versionRows(), nodeRows(), otherCopyRows(), loginRows(), commentRows()) {
+	for _, r := range slices.Concat(pathRows(), goneOutputRows(), stateRows(), readRows(), inPlaceRows(), jobRows(), versionRows(), nodeRows(), otherCopyRows(), loginRows(), commentRows()) {
 		names = append(names, r.rule)
 		t.Run(r.rule, func(t *testing.T) {
 			t.Parallel()
@@ -140,6 +140,23 @@ func asDependency(j *Job) Dependency {
 }
 
 func withDependent(j *Job) *Job { return with(j, func(j *Job) { j.Dependents = jobs(writerJob()) }) }
+
+func goneOutputRows() []row {
+	// The second job has found the files of the first, and the new one finds none.
+	removing := func(change func(*volleyv1.JobSpec)) []*Job {
+		now := last(missing())
+		change(now.Spec)
+		return jobs(withOutput(reused(ran(2, 200, made()))), first(missing()), now)
+	}
+	return []row{
+		{"gone-since-job", "--", removing(func(*volleyv1.JobSpec) {})},
+		{"gone-since-job", "ss", removing(func(s *volleyv1.JobSpec) { ofOneTask(s.Provenance.Watched[0]) })},
+		{"gone-but-kept", "++", removing(func(s *volleyv1.JobSpec) { s.Provenance.Delivered = []string{"/data"} })},
+		{"gone-from-recurring-work", "++", removing(func(s *volleyv1.JobSpec) { s.RunLink = &volleyv1.RunLink{} })},
+		{"gone-and-ignored", "++", removing(func(s *volleyv1.JobSpec) { s.Provenance.Ignore = []string{"/data"} })},
+		{"gone-before-job", "+--", slices.Insert(removing(func(*volleyv1.JobSpec) {}), 0, withOutput(ran(3, 250, missing())))},
+	}
+}
 
 func pathRows() []row {
 	ofPoint := func(content string, at int64) *path { return ofOneTask(renamed(folder(content, 1, at), "a.yaml")) }
@@ -325,7 +342,7 @@ func readRows() []row {
 		{"package-not-imported", "+", upgrading("pytest", uses{"numpy": reads.Module})},
 		{"package-may-be-used", "-", upgrading("numpy", uses{"numpy": reads.Module})},
 
-		{"listed-litter-was-removed", "+", changing(finders, "1", "", extra, 0, uses{"conf": reads.Listed})},
+		{"litter", "+", changing(finders, "1", "", extra, 0, uses{"conf": reads.Listed})},
 		{"litter", "+", changing(finders, "", "1", extra, 0, uses{"conf": reads.Listed})},
 		{"litter", "+", changing(finders, "1", "2", extra, unseen, uses{"conf": reads.Crowded})},
 		{"file-of-a-record", "+", withFile(changing("a.jpg", "1", "2", extra, 0, uses{"a.jpg": reads.Read}), func(in *volleyv1.Input) { in.OfRecord = true })},

@@ -28,7 +28,7 @@ func compareStates(c *pathCase, v *Verdict) bool {
 		v.OwnResultsOnly = true
 	}
 	if f.mayBeOwnWriting {
-		v.Warnings = append(v.Warnings, ignoreHint(changed, c.job.ID))
+		c.remark = describeOwnWriting(changed)
 	}
 	switch f.saw {
 	case recordedState:
