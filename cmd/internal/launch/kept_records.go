@@ -5,26 +5,22 @@ package launch
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/submit"
-	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // checkKeptRecords looks at what --keep-done would do to a line that works in the user's folder. A file that its own task
-// has edited counts as a new record, and a second `sed -i` or `mogrify` cannot be undone. newFolders are Source.NewFolders.
-func checkKeptRecords(ctx context.Context, c *client.Client, j *submit.Job, plan *Plan, newFolders []string) error {
-	if len(newFolders) > 0 && plan.Reused > 0 {
-		j.AddUnstoredWarnings(finding.KeptOutputsMissing.New(newFolders[0],
-			fmt.Sprintf("the folder %s was missing, and the tasks that were done before do not write it again", newFolders[0])))
-	}
-	if plan.PreviousJob == "" || plan.New+plan.Changed == 0 {
+// has edited counts as a new record, and a second `sed -i` or `mogrify` cannot be undone. repeatsAll says that the tasks
+// which are done would run too.
+func checkKeptRecords(ctx context.Context, c *client.Client, j *submit.Job, plan *Plan, repeatsAll bool) error {
+	runsTasks := repeatsAll || plan.New+plan.Changed > 0
+	if plan.PreviousJob == "" || !runsTasks {
 		return nil
 	}
 	if file := FindEditedRecord(ctx, c, plan.PreviousJob, j.Spec); file != "" {

@@ -278,7 +278,7 @@ func (l *Launch) Prepare(ctx context.Context) error {
 	return l.checkPlans(ctx)
 }
 
-// checkKeepDone is checkKeptRecords for a line that needs it.
+// checkKeepDone is checkKeptRecords for a line that needs it. Tasks whose output folder is gone are not done.
 func (l *Launch) checkKeepDone(ctx context.Context) error {
 	from := l.request.Source
 	j := l.Jobs[0]
@@ -289,7 +289,15 @@ func (l *Launch) checkKeepDone(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return checkKeptRecords(ctx, l.Session.Client, j, plan, from.NewFolders)
+	lacksOutputs := len(from.NewFolders) > 0 && plan.Reused > 0
+	if err := checkKeptRecords(ctx, l.Session.Client, j, plan, lacksOutputs); err != nil {
+		return err
+	}
+	if lacksOutputs {
+		j.RunAllTasks()
+		l.launcher.Observer.OnNote("all tasks run again, since the folder " + from.NewFolders[0] + " was missing")
+	}
+	return nil
 }
 
 // checkPlans refuses the jobs if a plan has errors, before a job is ended or a pool is made for them.

@@ -106,6 +106,12 @@ type Job struct {
 // Reuses reports whether results of earlier jobs count for this one.
 func (j *Job) Reuses() bool { return j.submission.Reuse }
 
+// RunAllTasks makes the job take no earlier result, whatever its options say.
+func (j *Job) RunAllTasks() {
+	j.submission.Reuse = false
+	j.submission.KeepDone = false
+}
+
 // NoteTableChanged makes PlanSubmit read the job's table again, as after a job that it has joined.
 func (j *Job) NoteTableChanged() { j.hasJoined = true }
 
