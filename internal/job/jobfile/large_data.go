@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -52,7 +53,7 @@ type LargeData struct {
 	items   []*inputItem
 	// isOutput is that of dataset.BuildOptions, for records.
 	isOutput func(abs string) bool
-	// wantsAll is SendAlways. It also sends the files beside the records if no program is seen to read them.
+	// wantsAll is SendAlways. It also sends large files beside the records if no program is seen to read them.
 	wantsAll bool
 	// prefersNodeFolder is that of the input, after Cut.
 	prefersNodeFolder bool
@@ -162,11 +163,18 @@ func (d *LargeData) cutRecords(ctx context.Context, o bundle.Options) (*bundle.I
 		sidecars = nil
 	case len(sidecars) > 0 || d.wantsAll:
 		sidecars = append(namesakes, sidecars...)
-	case len(namesakes) > 0:
-		example := filepath.Base(slices.Min(namesakes))
-		d.Warning = finding.SidecarsNotSent.New(example, fmt.Sprintf("files beside the records, such as %q, are not sent", example))
+	default:
+		sidecars = slices.DeleteFunc(namesakes, isTooLargeForLabels)
 	}
 	return set.CutBundle(ctx, sidecars, o)
+}
+
+// isTooLargeForLabels keeps a video from being sent only because it is named like a record. A library that misses a
+// file of labels may go on without them, so those are sent although no program is seen to read them.
+func isTooLargeForLabels(path string) bool {
+	const maxLabelBytes = 1 << 20
+	info, err := os.Stat(path)
+	return err != nil || !info.Mode().IsRegular() || info.Size() > maxLabelBytes
 }
 
 // findNamesakes returns the files such as a.txt or a.jpg.json beside the record a.jpg: a library may look for them.

@@ -16,7 +16,6 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/internal/data/dataset"
-	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -287,8 +286,8 @@ func TestSidecars(t *testing.T) {
 			t.Fatal(err)
 		}
 		records := sent.UnsentData()[0]
-		if x, err := records.Cut(t.Context(), bundle.Options{}); err != nil || x.IsWholeFolder() != counts || finding.SidecarsNotSent.Is(records.Warning) == counts {
-			t.Errorf("%s: %v, warning %q; want the labels to be sent: %v", program, err, records.Warning, counts)
+		if x, err := records.Cut(t.Context(), bundle.Options{}); err != nil || !x.IsWholeFolder() || records.Warning != nil {
+			t.Errorf("%s: %v, warning %q; want the labels to be sent", program, err, records.Warning)
 		}
 		sent.Close()
 		before := identities()
