@@ -122,9 +122,6 @@ func (ww *waitWatcher) checkTasks(now time.Time) {
 		if f := s.task.CheckpointFinding(); f != nil {
 			warnings = append(warnings, &volleyv1.TaskWarning{Job: s.task.Job, Index: s.task.Index, Text: finding.Sentence(f), Finding: f})
 		}
-		if f := s.task.LoginFinding(); f != nil && !hasWarning(warnings, s.task.Job, f) {
-			warnings = append(warnings, &volleyv1.TaskWarning{Job: s.task.Job, Text: finding.Sentence(f), Finding: f})
-		}
 		s.setWait(s.task.CurrentWait(pauses), now)
 		if s.wait.Wait != nil && now.UnixMilli()-s.wait.GetSince() >= minWait.Milliseconds() {
 			found = append(found, &volleyv1.TaskWait{LeaseId: s.lease.ID(), Job: s.task.Job, Index: s.task.Index, Count: s.task.Count, Wait: s.wait.Wait})

@@ -202,9 +202,6 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 		}
 	}
 	if e, err := s.Explain(ctx, client.Ref{ID: job.Id}); err == nil {
-		if finding.AddedOutputsNotKept.WasFound(job, e) {
-			r.Outputs = fmt.Sprintf("some are missing; `volley get %s --list` names those that are kept", job.GetId())
-		}
 		addFailures(ctx, a, s, &r, spec, e)
 	}
 	addFailedRecords(ctx, s, &r, spec)
@@ -372,6 +369,9 @@ func failureHint(ctx context.Context, getenv func(string) string, s *session, jo
 	for _, g := range failures[:min(len(failures), groups)] {
 		if hint := cmp.Or(jobfile.NotStartedHint(spec), jobfile.EntrypointHint(spec, g.Reason)); hint != "" && g.StatusReason == why.NotStarted {
 			return hint
+		}
+		if limit := spec.GetResources().GetMemoryBytes(); limit > 0 && g.Reason == why.OutOfMemory {
+			return "killed at the memory limit of " + render.Bytes(limit) + ": raise `resources.memory`, or use less"
 		}
 		if g.ExitCode == nil || len(g.Examples) == 0 {
 			continue

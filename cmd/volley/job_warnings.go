@@ -27,13 +27,6 @@ func readJobWarnings(ctx context.Context, s *session, d *volleyv1.JobDetail) []*
 			me, err := s.CertifiedUser(ctx)
 			return err == nil && isOwnJob(me, job)
 		},
-		HasFilesOnLaunch: func(d *volleyv1.JobDetail) bool {
-			if d.GetJob().GetFlow() || !mayLeaveFiles(d.GetJob(), d.GetSpec()) || runsHere(s, d.GetSpec()) {
-				return false
-			}
-			task := findTaskWithFilesInPool(ctx, s, d.GetJob())
-			return task != nil && task.GetPlace().GetLogin() == nil
-		},
 	}
 	e, _ := s.Explain(ctx, client.Ref{ID: d.GetJob().GetId()}) // the others are of use without it
 	return finding.InLanguage(finding.LanguageOf(d.GetSpec()), reader.Read(ctx, d, e))
@@ -47,7 +40,6 @@ func readWarningsForConsole(ctx context.Context, c *client.Client, d *volleyv1.J
 			me, err := c.WhoAmI(ctx)
 			return err == nil && (me.GetLocal() || isOwnJob(me.GetIdentity(), job))
 		},
-		HasFilesOnLaunch: func(*volleyv1.JobDetail) bool { return false }, // that would ask workers at each refresh
 	}
 	return reader.Read(ctx, d, e)
 }

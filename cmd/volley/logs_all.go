@@ -52,7 +52,7 @@ func printJobLogs(ctx context.Context, a *app, s *session, j *volleyv1.Job, o lo
 	if err != nil {
 		return err
 	}
-	tasklog.WarnDeleted(a.err, l.deleted)
+	tasklog.ReportDeleted(a.err, l.deleted)
 	if l.offline > 0 {
 		return fmt.Errorf("the output of %s is missing: %w", render.Plural(l.offline, "task"), l.firstOfflineErr)
 	}

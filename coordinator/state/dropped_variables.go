@@ -4,8 +4,10 @@ package state
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/volley-batch/volley/internal/job/nodefacts"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -16,18 +18,6 @@ func splitDroppedVariables(facts []*volleyv1.NodeFact) (compared, dropped []*vol
 		at--
 	}
 	return slices.Clip(facts[:at]), facts[at:]
-}
-
-// DroppedVariablesOf names the variables of logins that the ended tasks of a job or its steps have lacked. Names may repeat.
-func DroppedVariablesOf(st *State, j *Job) (names []string) {
-	names = ownDroppedVariables(j)
-	for _, step := range j.FlowRun().GetSteps() {
-		hasRun := !step.GetKept() && step.GetState() != stepSkipped
-		if job := st.Job(step.GetJob()); job != nil && hasRun {
-			names = append(names, DroppedVariablesOf(st, job)...)
-		}
-	}
-	return names
 }
 
 // NamedLoginVariablesOf returns the variables of logins that the programs of a job name. Older workers do not tell those
@@ -42,12 +32,29 @@ func NamedLoginVariablesOf(j *Job) (names []string) {
 	return names
 }
 
-func ownDroppedVariables(j *Job) (names []string) {
+// describeDroppedVariables returns nil unless tasks of a job without `loginEnv` have lacked variables of a login. The
+// loader gives that key to all jobs, so this serves those of 0.6.0 whose rules fail them for it. Journals replay with its words.
+func describeDroppedVariables(j *Job) *volleyv1.Finding {
+	const maxNamed = 20
+	var names []string
 	_, dropped := splitDroppedVariables(j.nodeFacts)
 	for _, f := range dropped {
 		if f.GetValue() != nodefacts.VariableAsChosen {
 			names = append(names, f.GetName())
 		}
 	}
-	return names
+	if len(names) == 0 {
+		return nil
+	}
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	named := names[:min(len(names), maxNamed)]
+	message := "set in your login on the host, but not given to tasks: " + strings.Join(named, ", ")
+	if len(names) > maxNamed {
+		message += " and more"
+	}
+	retired := finding.Kind{
+		Name: "login-variables-dropped", Severity: finding.Warning,
+		Remedy: "write `loginEnv: true` or add `--set loginEnv=true` to pass them on (false ends this warning)",
+	}
+	return retired.New("loginEnv", message, "names", strings.Join(named, ","))
 }

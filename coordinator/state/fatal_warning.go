@@ -5,7 +5,6 @@ package state
 import (
 	"slices"
 
-	"github.com/volley-batch/volley/internal/job/loginenv"
 	"github.com/volley-batch/volley/internal/job/nodefacts"
 	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -39,7 +38,7 @@ func FindingsOfOutcome(j *Job) []*volleyv1.Finding {
 
 // FindingsOfNodes tells where the nodes behind a job's results had other variables, data or packages than its user.
 func FindingsOfNodes(j *Job) []*volleyv1.Finding {
-	return finding.Append(nodefacts.Warnings(j.Spec, NodeFactsOfResults(j)), loginenv.WarnOfDropped(ownDroppedVariables(j)))
+	return finding.Append(nodefacts.Warnings(j.Spec, NodeFactsOfResults(j)), describeDroppedVariables(j))
 }
 
 // hasFatalFinding reports whether task i has succeeded with a finding that will fail its job. The tasks of other jobs

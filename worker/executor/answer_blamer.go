@@ -41,7 +41,7 @@ func (b *answerBlamer) excuseIfKilled(r *Result) {
 
 func hasEndedByItself(r *Result) bool {
 	hasOwnExitCode := !r.signalled && r.ExitCode < exitSignalBase && r.ExitCode != exitOfTimeout
-	hasFailedByItself := r.Outcome == volleyv1.Outcome_OUTCOME_FAILED && hasOwnExitCode && !finding.DiskLimitExceeded.IsIn(r.findings)
+	hasFailedByItself := r.Outcome == volleyv1.Outcome_OUTCOME_FAILED && hasOwnExitCode && findDiskExcess(r.Reason) == ""
 	return !r.requeueRequested && (hasFailedByItself || r.succeeded())
 }
 

@@ -5,6 +5,7 @@ package executor
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"syscall"
 
@@ -57,13 +58,20 @@ func (u *diskUse) findTmpDir(pid int) string {
 // end says who is to blame if the process has failed on a full disk. After waitErr, the process may still run.
 func (u *diskUse) end(exit *processExit, waitErr error) taskdisk.Blame {
 	blame := u.p.diskGuard.End(&u.Process, exit.Outcome == volleyv1.Outcome_OUTCOME_FAILED)
-	if u.Excess != nil && exit.Reason == u.Excess.GetText() { // else it had ended, or was stopped, before the kill
-		exit.Findings = &volleyv1.ReasonFindings{Findings: finding.AddToAttempt(exit.Findings.GetFindings(), u.Excess)}
-	}
-	if waitErr == nil && (u.p.diskGuard.WasShort() || finding.DiskLimitExceeded.IsIn(findingsOfExit(&exit.Result))) {
+	if waitErr == nil && (u.p.diskGuard.WasShort() || findDiskExcess(exit.Reason) != "") {
 		u.removeTmpFiles()
 	}
 	return blame
+}
+
+// findDiskExcess returns the clause of a reason which says that the task was killed at its resources.disk, or "".
+func findDiskExcess(reason string) string {
+	for clause := range strings.SplitSeq(reason, "; ") {
+		if strings.HasPrefix(clause, why.DiskLimit) {
+			return clause
+		}
+	}
+	return ""
 }
 
 // removeTmpFiles frees what the sandbox would keep until the slot's next task, which a full disk never lets start.

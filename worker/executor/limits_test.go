@@ -11,7 +11,7 @@ import (
 
 func TestLimitsMemorySum(t *testing.T) {
 	t.Parallel()
-	kind := []string{finding.MemorySumAboveLimit.Name}
+	kind := []string{memorySumRule}
 	for name, tt := range map[string]struct {
 		spec *volleyv1.JobSpec
 		want bool

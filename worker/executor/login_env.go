@@ -47,19 +47,16 @@ func loginVariablesFor(spec *volleyv1.JobSpec, worker *workerEnv, shell []string
 	return login
 }
 
-// droppedVariables tells of the login's variables that a job lacks and may need. The zero value has none.
-type droppedVariables struct {
-	warning *volleyv1.Finding    // while tasks run
-	facts   []*volleyv1.NodeFact // with their results
-}
+// maxDroppedFacts is the most variables of libraries that a job without `loginEnv` records.
+const maxDroppedFacts = 21
 
-// findDroppedVariables needs the job's variables and files in prep. A job that says `loginEnv` gets no warning, and only
-// the facts by which a later job with another choice is compared with it.
-func findDroppedVariables(spec *volleyv1.JobSpec, prep *Prepared, worker *workerEnv) (dropped droppedVariables) {
+// findDroppedVariables needs the job's variables and files in prep. It returns the facts by which a later job with
+// another choice of `loginEnv` is compared with this one.
+func findDroppedVariables(spec *volleyv1.JobSpec, prep *Prepared, worker *workerEnv) (dropped []*volleyv1.NodeFact) {
 	hasChosen := spec.GetLoginEnv() || spec.GetAutoLoginEnv() || spec.GetDeclinesLoginEnv()
 	hasOtherSource := spec.GetContainer() != nil || spec.GetCompanion() != nil || len(prep.sbatchEnv) > 0
 	if len(worker.login) == 0 || hasOtherSource {
-		return dropped
+		return nil
 	}
 	given := slices.Clone(prep.baseEnv)
 	for _, v := range spec.GetEnv() {
@@ -73,22 +70,18 @@ func findDroppedVariables(spec *volleyv1.JobSpec, prep *Prepared, worker *worker
 	}
 	given = slices.DeleteFunc(given, func(variable string) bool { return slices.Contains(prep.loginValues, variable) })
 	code := readJobCode(spec, prep)
-	names := loginenv.FindDropped(worker.login, given, code)
-	if !hasChosen {
-		dropped.warning = loginenv.WarnOfDropped(names)
-	}
-	for i, name := range names {
+	for i, name := range loginenv.FindDropped(worker.login, given, code) {
 		fact := &volleyv1.NodeFact{Kind: nodefacts.DroppedVariable, Name: name}
 		switch isNamed := loginenv.IsReadBy(code, name); {
 		case isNamed && hasChosen:
 			fact.Value = nodefacts.VariableAsChosen
 		case isNamed:
-		case hasChosen, i > loginenv.MaxNamed: // one more shows that the list is cut
+		case hasChosen, i >= maxDroppedFacts:
 			continue
 		default:
 			fact.Value = nodefacts.VariableOfLibrary
 		}
-		dropped.facts = append(dropped.facts, fact)
+		dropped = append(dropped, fact)
 	}
 	return dropped
 }

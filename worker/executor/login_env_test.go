@@ -40,7 +40,11 @@ func TestVariablesOfTheLogin(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, _ := runner.NewEnvBuilder(p.baseEnv).Lookup("HF_HOME")
-		dropped := strings.Join(loginenv.NamesInWarning(findDroppedVariables(tt.spec, &p, worker).warning), " ")
+		var names []string
+		for _, fact := range findDroppedVariables(tt.spec, &p, worker) {
+			names = append(names, fact.GetName())
+		}
+		dropped := strings.Join(names, " ")
 		if got != tt.want || dropped != tt.wantDropped || strings.Contains(strings.Join(p.baseEnv, " "), "canary") {
 			t.Errorf("%s: tasks get %v, and lack %q", name, p.baseEnv, dropped)
 		}

@@ -19,13 +19,12 @@ func TestFactsOfLoginSayWhatProgramsName(t *testing.T) {
 		if err := p.buildBaseEnv(&Job{Spec: spec}, spec, worker); err != nil {
 			t.Fatal(err)
 		}
-		dropped := findDroppedVariables(spec, &p, worker)
 		var facts []string
-		for _, f := range dropped.facts {
+		for _, f := range findDroppedVariables(spec, &p, worker) {
 			facts = append(facts, f.GetName()+":"+f.GetValue())
 		}
-		if fmt.Sprint(facts) != want || isAuto != (dropped.warning == nil) || isAuto != slices.Contains(p.baseEnv, "OTHER=1") {
-			t.Errorf("auto %t: facts %q, warning %v, variables %q", isAuto, facts, dropped.warning, p.baseEnv)
+		if fmt.Sprint(facts) != want || isAuto != slices.Contains(p.baseEnv, "OTHER=1") {
+			t.Errorf("auto %t: facts %q, variables %q", isAuto, facts, p.baseEnv)
 		}
 	}
 }

@@ -791,13 +791,13 @@ func (m *mapTask) writeNote(note string) {
 // describeFailure is the error of a record whose process ended with r, and wrote line last to standard error.
 func describeFailure(r *Result, line string) string {
 	what := "exit code " + strconv.Itoa(r.ExitCode)
-	switch excess := slices.IndexFunc(r.findings, finding.DiskLimitExceeded.Is); {
+	switch excess := findDiskExcess(r.Reason); {
 	case r.Outcome == volleyv1.Outcome_OUTCOME_TIMED_OUT:
 		what = "timed out"
 	case r.Outcome == volleyv1.Outcome_OUTCOME_OUT_OF_MEMORY:
 		what = "out of memory"
-	case excess >= 0:
-		what = r.findings[excess].GetText()
+	case excess != "":
+		what = excess
 	case r.signalled:
 		what = "killed by " + unix.SignalName(syscall.Signal(r.ExitCode-exitSignalBase))
 	}

@@ -196,7 +196,7 @@ type Prepared struct {
 	// groups has one entry for each node group of a multi-node job.
 	groups []*Prepared
 
-	dropped droppedVariables
+	dropped []*volleyv1.NodeFact
 
 	written *writtenHistory
 }
@@ -559,9 +559,12 @@ func limitsOf(spec *volleyv1.JobSpec) runner.Limits {
 	return runner.Limits{CPUMilli: spec.GetResources().GetCpuMilli(), MemoryBytes: memory, SampleMemory: memory > 0 && limitsMemorySum(spec)}
 }
 
+// memorySumRule is the name in a job's warning rules by which it asks for limitsMemorySum. The loader makes it an error.
+const memorySumRule = "memory-sum-above-limit"
+
 // limitsMemorySum says whether a task is killed for the sum of its processes even on a node without cgroups. AWS Batch and
 // Slurm do that. Other jobs may have succeeded there with a sum above their limit, so they must ask for it.
 func limitsMemorySum(spec *volleyv1.JobSpec) bool {
-	isError := finding.ActionFor(spec.GetWarningRules(), finding.MemorySumAboveLimit.New("", "")) == finding.Fail
+	isError := finding.ActionFor(spec.GetWarningRules(), &volleyv1.Finding{Kind: memorySumRule}) == finding.Fail
 	return isError || awsid.RunsAsOnAws(spec) || spec.GetBatchScript() != nil
 }

@@ -134,7 +134,7 @@ func (r *Result) setExit(res *runner.Result) {
 	}
 	r.Reason = res.Reason
 	r.addFinding(findingsOfExit(res)...)
-	if finding.DiskLimitExceeded.IsIn(r.findings) { // other kills by the worker are not charged
+	if findDiskExcess(r.Reason) != "" { // other kills by the worker are not charged
 		r.Outcome = volleyv1.Outcome_OUTCOME_FAILED
 	}
 }
@@ -196,10 +196,10 @@ func (r *Result) noteRestoredOutputs(checkpoint *volleyv1.Checkpoint) {
 	// Retry rules match a reason without its remarks, so the remark must not be all of it.
 	r.Reason = cmp.Or(r.Reason, why.Exit(int32(r.ExitCode))) //nolint:gosec // an exit code is small
 	if checkpoint.GetWholeDir() {
-		r.addRemark(finding.OutputsRestored.New("checkpoint.dir", why.RestoredDirectory))
+		r.addReason(why.RestoredDirectory)
 		return
 	}
-	r.addRemark(finding.OutputsRestored.New("checkpoint.outputs", why.RestoredOutputs))
+	r.addReason(why.RestoredOutputs)
 }
 
 // addCause continues the reason with what has led to it. cause may be empty.

@@ -25,8 +25,7 @@ func TestFindingsReachTheNextAgent(t *testing.T) {
 	fillTaskResult(&saved, &ended)
 	var adopted Result
 	applyTaskResult(&saved, &adopted)
-	findingtest.WantKind(t, finding.OutputsRestored, adopted.findings...)
-	if adopted.Reason != "exit code 1; "+why.RestoredOutputs || len(adopted.findings) != 2 {
+	if adopted.Reason != "exit code 1; "+why.RestoredOutputs || len(adopted.findings) != 1 {
 		t.Errorf("got %+v", adopted)
 	}
 }

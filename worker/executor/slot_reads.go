@@ -70,7 +70,7 @@ func (r *slotReads) beginTask(p *Processes, t *Task) {
 				t.job.recorder.Rights = t.Prepared.owner.rights
 				t.job.recorder.IsRecordData = t.Prepared.data.IsRecordData
 				t.job.recorder.Node = nodefacts.NewRecorder(context.Background(), t.Spec, userOfJob(p, t.job, &outputfiles.Dir{}, "").Call)
-				t.job.recorder.Node.AddDroppedVariables(t.Prepared.dropped.facts)
+				t.job.recorder.Node.AddDroppedVariables(t.Prepared.dropped)
 				if t.Prepared.environment.HasFittedTorch() {
 					t.job.recorder.Node.AcceptFittedTorch()
 				}
@@ -107,8 +107,8 @@ func (r *slotReads) endTask(t *Task, result *Result) {
 	result.addFinding(r.observer.TakeWarning())
 	if !tracksReads(t.Spec) {
 		result.reads = untrackedReads(t.Spec)
-		if t.Prepared != nil && len(t.Prepared.dropped.facts) > 0 {
-			result.reads = &volleyv1.Reads{NodeFacts: append(result.reads.GetNodeFacts(), t.Prepared.dropped.facts...)}
+		if t.Prepared != nil && len(t.Prepared.dropped) > 0 {
+			result.reads = &volleyv1.Reads{NodeFacts: append(result.reads.GetNodeFacts(), t.Prepared.dropped...)}
 		}
 	}
 	t.observer.Store(nil)

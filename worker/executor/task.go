@@ -230,14 +230,6 @@ func (t *Task) AppendProcess(list []WatchedProcess) []WatchedProcess {
 // CheckpointFinding is saver.Saver.CurrentFinding. It does not block.
 func (t *Task) CheckpointFinding() *volleyv1.Finding { return t.saver.Load().CurrentFinding() }
 
-// LoginFinding names the variables of the worker's login that the task lacks and may need, or is nil.
-func (t *Task) LoginFinding() *volleyv1.Finding {
-	if t.Prepared == nil {
-		return nil
-	}
-	return t.Prepared.dropped.warning
-}
-
 // CurrentWait returns for what the task waits now, or nil. The agent calls it under its lock.
 func (t *Task) CurrentWait(pauses *limit.Pauses) *volleyv1.Wait {
 	trouble := t.uploads.trouble()

@@ -15,8 +15,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-
-	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 func discard() *slog.Logger { return slog.New(slog.DiscardHandler) }
@@ -51,7 +49,6 @@ func TestMemoryLimit(t *testing.T) {
 		if got.Outcome != outOfMem || got.Reason != ReasonOutOfMemory {
 			t.Errorf("400 MiB with a limit of 128: %+v", got)
 		}
-		wantMemoryFinding(t, got, finding.MemoryLimitExceeded, "128 MiB")
 		spec = eat(32)
 		spec.Limits.MemoryBytes = 128 << 20
 		if got := r.Run(spec, nil); got.Outcome != succeeded {
@@ -84,7 +81,9 @@ func TestTinyMemoryLimit(t *testing.T) {
 	enforced(t, func(t *testing.T, r *Runner) {
 		spec := shell(keepFilling(50))
 		spec.Limits.MemoryBytes = 64
-		wantMemoryFinding(t, r.Run(spec, nil), finding.MemoryLimitExceeded, "64 B")
+		if got := r.Run(spec, nil); got.Reason != ReasonOutOfMemory {
+			t.Errorf("result %+v; want a kill at the limit", got)
+		}
 	})
 }
 

@@ -92,7 +92,7 @@
 //
 // All other memory limits are enforced by samples of the task's processes and their orphans (treeMemory), at least once a
 // second. So a task can be above its limit for a moment, and files in /dev/shm count only while they are mapped for writing. With
-// Limits.SampleMemory the task is killed for the sum. Without it, it is killed for one process and warned of the sum.
+// Limits.SampleMemory the task is killed for the sum. Without it, it is killed only for one process.
 // No rlimit is used, since those count mapped weights and the stacks of threads.
 //
 // Device nodes are hidden by the devices controller of version 1, or by a program at the device hook of

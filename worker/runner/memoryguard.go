@@ -41,7 +41,7 @@ type memoryGuard struct {
 func (g *memoryGuard) isDue(now time.Time) bool { return g.limit > 0 && !now.Before(g.next) }
 
 // exactAbove is the sum in bytes above which a sample must count each page once. That takes much longer, and
-// decides nothing once the warning about the sum is certain.
+// decides nothing once the sum has been above the limit.
 func (g *memoryGuard) exactAbove() int64 {
 	if g.sumWasAbove() {
 		return math.MaxInt64

@@ -6,12 +6,10 @@ import (
 	"fmt"
 	"os"
 	"runtime"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/volley-batch/volley/internal/testing/waittest"
-	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 // hold is a command that fills so many MiB, and keeps them until sleep reads them, which is never.
@@ -19,14 +17,6 @@ func hold(mib int) string { return fmt.Sprintf("dd if=/dev/zero bs=%dM count=1 |
 
 // keepFilling is one process that fills so many MiB until it is killed.
 func keepFilling(mib int) string { return fmt.Sprintf("dd if=/dev/zero of=/dev/null bs=%dM", mib) }
-
-func wantMemoryFinding(t *testing.T, res Result, kind *finding.Kind, limit string) {
-	t.Helper()
-	found := res.Findings.GetFindings()
-	if len(found) != 1 || !kind.Is(found[0]) || !strings.HasSuffix(found[0].GetText(), "memory limit of "+limit) {
-		t.Errorf("findings %v; want %s with the limit of %s", found, kind.Name, limit)
-	}
-}
 
 func sampledSpec(script string, limitsSum bool) *Spec {
 	spec := shell(script)
@@ -40,10 +30,9 @@ func TestSampledSumIsKilled(t *testing.T) {
 	if got.Outcome != outOfMem || got.Reason != ReasonOutOfMemory || got.PeakMemoryBytes <= 32<<20 {
 		t.Errorf("result %+v; want a kill, with the sum as the peak", got)
 	}
-	wantMemoryFinding(t, got, finding.MemoryLimitExceeded, "32 MiB")
 }
 
-func TestSampledSumIsWarnedOf(t *testing.T) {
+func TestSampledSumMayBeAllowed(t *testing.T) {
 	t.Parallel()
 	task, _, results := start(t, newRunner(t, Options{NoCgroups: true}), sampledSpec(hold(20)+" & "+hold(20), false))
 	waittest.Until(t, "samples above the limit", func() bool {
@@ -56,7 +45,6 @@ func TestSampledSumIsWarnedOf(t *testing.T) {
 	if got.Reason != "seen" || got.PeakMemoryBytes <= 32<<20 {
 		t.Errorf("result %+v; want that it ran on, with the sum as the peak", got)
 	}
-	wantMemoryFinding(t, got, finding.MemorySumAboveLimit, "32 MiB")
 }
 
 // A process that has kept its first thread free runs the test below.
@@ -157,7 +145,7 @@ func TestMemoryGuard(t *testing.T) {
 			{memorySample{2 * gib, 0}, 0, false},
 			{memorySample{3 * gib, 0}, time.Second / 2, true},
 		}, 3 * gib},
-		"the sum warns, and then one process kills": {false, []step{
+		"the sum is allowed, and then one process kills": {false, []step{
 			{memorySample{2 * gib, 0}, 0, false},
 			{memorySample{2 * gib, 0}, time.Second / 2, false},
 			{memorySample{9 * gib, gib}, minGuardPause, false}, // with shared pages counted for each

@@ -132,7 +132,6 @@ func (s *Slot) start(spec *Spec, sharer Sharer) (*Task, error) {
 	s.attr.Dir = spec.Dir
 	s.attr.Env = spec.Env
 	t := &Task{grace: spec.Grace, stopSignal: spec.StopSignal, spareLoaders: spec.SpareLoaders, orphans: s.r.orphans, sharer: sharer}
-	t.memoryLimit = spec.Limits.MemoryBytes
 	if t.grace == 0 {
 		t.grace = DefaultGrace
 	}

@@ -37,7 +37,7 @@ type Limits struct {
 	// MemoryBytes bounds the memory that the processes of the task hold together; beyond it the task is killed.
 	MemoryBytes int64
 	// SampleMemory holds their sum to MemoryBytes also where the runner has no cgroups of its own. Without it,
-	// the task is killed there only if one process is above the limit, and the sum is a warning.
+	// the task is killed there only if one process is above the limit.
 	SampleMemory bool
 	// Group requests a cgroup even without limits, so that all the task's processes can be killed.
 	Group bool

@@ -32,12 +32,11 @@ type Task struct {
 	holdsCPU   bool     // the thread of its slot does: see cpuHold
 	startedAt  time.Time
 	// clock measures the timeout, from clockStart.
-	clock       *clock.Pausable
-	clockStart  time.Time
-	grace       time.Duration
-	stopSignal  syscall.Signal
-	user        *syscall.Credential // nil: the worker's
-	memoryLimit int64               // bytes; 0: none
+	clock      *clock.Pausable
+	clockStart time.Time
+	grace      time.Duration
+	stopSignal syscall.Signal
+	user       *syscall.Credential // nil: the worker's
 
 	// isSparing is set while terminateSparingLoaders runs.
 	spareLoaders bool
@@ -317,9 +316,6 @@ func (t *Task) wait() Result {
 		res.Outcome = volleyv1.Outcome_OUTCOME_FAILED
 	case leftRunning && res.Reason == "":
 		res.addRemark(finding.ProcessesLeftRunning.New("", "processes that it left running were killed"))
-	}
-	if f := describeMemoryExcess(&res, t.memoryLimit, t.guard.sumWasAbove()); f != nil {
-		res.addFinding(f) // not in the reason, which retry rules match
 	}
 	if remark != "" && res.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED {
 		res.addRemark(finding.WrittenFilesDiscarded.NewWithRemedy("image", remark, ""))

@@ -49,14 +49,6 @@ func checkRepeatedRecords(ctx context.Context, s subject) []*volleyv1.Finding {
 	return nil
 }
 
-// checkLeftFiles warns of files that will be lost, unless a worker has already said that they are left behind.
-func checkLeftFiles(_ context.Context, s subject) []*volleyv1.Finding {
-	if s.spec.GetKeepsWritten() || s.has(finding.FilesLeftBehind) || !s.HasFilesOnLaunch(&volleyv1.JobDetail{Job: s.job, Spec: s.spec}) {
-		return nil
-	}
-	return finding.Append(nil, finding.FilesLostWithMachine.New("", "tasks wrote files that are lost when their machines end"))
-}
-
 // checkOutputs lists all outputs of an ended job, so it leaves out a large one unless a clash is an error for it.
 func checkOutputs(ctx context.Context, s subject) (clashes []*volleyv1.Finding) {
 	const maxTasks = 1000

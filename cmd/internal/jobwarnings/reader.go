@@ -16,8 +16,6 @@ type Reader struct {
 	Client *client.Client
 	// IsOwn reports whether a job is this user's. The paths and URLs of other jobs are not opened.
 	IsOwn func(*volleyv1.Job) bool
-	// HasFilesOnLaunch reports whether tasks have left files on a machine that its pool will end.
-	HasFilesOnLaunch func(*volleyv1.JobDetail) bool
 }
 
 // subject is what a check looks at.
@@ -33,7 +31,7 @@ type subject struct {
 func (s subject) has(kind *finding.Kind) bool { return kind.WasFound(s.job, s.explanation) }
 
 var checks = []func(context.Context, subject) []*volleyv1.Finding{
-	checkTable, checkResults, checkReads, checkRepeatedRecords, checkLeftFiles, checkDelivery, checkOutputs, checkPool, checkAWSSettings,
+	checkTable, checkResults, checkReads, checkRepeatedRecords, checkDelivery, checkOutputs, checkPool, checkAWSSettings,
 }
 
 // Read returns the warnings of a job after its rules, the gravest first. d must be from a call for this job alone, and e

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/volley-batch/volley/internal/data/tablefolder"
+	"github.com/volley-batch/volley/internal/job/reads"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -14,16 +15,18 @@ import (
 
 func TestRulesApplyToWhatTheClientFinds(t *testing.T) {
 	t.Parallel()
-	reader := Reader{HasFilesOnLaunch: func(*volleyv1.JobDetail) bool { return true }}
-	lost := finding.FilesLostWithMachine.Name
+	kind := finding.TooManyReads.Name
+	crowded := &volleyv1.Reads{Paths: []*volleyv1.PathUse{{Path: "/sets/a", Uses: reads.Crowded, Stamp: 1}}}
 	for want, spec := range map[string]*volleyv1.JobSpec{
-		"critical warning": {},
-		"error warning":    {WarningRules: &volleyv1.WarningRules{Error: []string{lost}}},
-		"warning":          {WarningRules: &volleyv1.WarningRules{Ignore: []string{lost}}},
+		"warning warning": {},
+		"error warning":   {WarningRules: &volleyv1.WarningRules{Error: []string{kind}}},
+		"warning":         {WarningRules: &volleyv1.WarningRules{Ignore: []string{kind}}},
 	} {
+		spec.SubmitDir = t.TempDir()
+		spec.Provenance = &volleyv1.Provenance{WatchedAt: 1}
 		job := &volleyv1.Job{Warnings: []*volleyv1.Finding{finding.Unnamed.New("", "of the coordinator")}}
 		var got []string
-		for _, f := range reader.Read(t.Context(), &volleyv1.JobDetail{Job: job, Spec: spec}, nil) {
+		for _, f := range new(Reader).Read(t.Context(), &volleyv1.JobDetail{Job: job, Spec: spec}, &volleyv1.ExplainJobResponse{Reads: crowded}) {
 			got = append(got, f.GetSeverity())
 		}
 		if strings.Join(got, " ") != want {

@@ -16,7 +16,6 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/job/bill"
-	"github.com/volley-batch/volley/internal/job/loginenv"
 	"github.com/volley-batch/volley/internal/job/rankerrors"
 	"github.com/volley-batch/volley/internal/text/failure"
 	"github.com/volley-batch/volley/internal/text/finding"
@@ -98,10 +97,8 @@ type Follower struct {
 	// alarmAt is when Alarm is due; zero until the job OnlyFails.
 	alarmAt time.Time
 	// rulesByJob has the rules of the job and its steps, from their first warning on.
-	rulesByJob map[string]*volleyv1.WarningRules
-	// shownVariables are those of logins that a warning has named.
-	shownVariables []string
-	shownAlarms    []string
+	rulesByJob  map[string]*volleyv1.WarningRules
+	shownAlarms []string
 	// steps know why the steps of a flow wait, by the ids of their jobs.
 	steps map[string]*Follower
 }
@@ -273,16 +270,7 @@ func (f *Follower) showWarnings(ctx context.Context, job *volleyv1.Job, list ...
 // showTaskWarnings prints each warning of workers once, however many tasks it is about.
 func (f *Follower) showTaskWarnings(ctx context.Context, job *volleyv1.Job) {
 	for _, ofTask := range job.GetTaskWarnings() {
-		w := ofTask.GetFinding()
-		if names := loginenv.NamesInWarning(w); names != nil { // another host or step may add some
-			names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(f.shownVariables, name) })
-			if len(names) == 0 {
-				continue
-			}
-			f.shownVariables = append(f.shownVariables, names...)
-			w = loginenv.WarnOfDropped(names)
-		}
-		f.showWarnings(ctx, job, w)
+		f.showWarnings(ctx, job, ofTask.GetFinding())
 	}
 }
 

@@ -14,8 +14,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/internal/text/finding"
-	"github.com/volley-batch/volley/internal/text/finding/terminal"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -332,7 +330,7 @@ func (o *Follower) finish() {
 	if o.inLine && o.sameTerminal {
 		fmt.Fprintln(o.errs)
 	}
-	WarnDeleted(o.errs, o.deleted)
+	ReportDeleted(o.errs, o.deleted)
 	missing, why := 0, error(nil)
 	for _, r := range o.reading {
 		if r.err != nil {
@@ -344,10 +342,9 @@ func (o *Follower) finish() {
 	}
 }
 
-// WarnDeleted says how many tasks have no output because the jobs that ran them are deleted.
-func WarnDeleted(w io.Writer, tasks uint64) {
+// ReportDeleted says how many tasks have no output because the jobs that ran them are deleted.
+func ReportDeleted(w io.Writer, tasks uint64) {
 	if tasks > 0 {
-		text := fmt.Sprintf("the output of %s is gone: the jobs whose results were reused have been deleted", render.Plural(tasks, "task"))
-		new(terminal.Printer).Print(w, render.Style{}, finding.ReusedLogDeleted.New("", text))
+		fmt.Fprintf(w, "the output of %s is gone: the jobs whose results were reused have been deleted\n", render.Plural(tasks, "task"))
 	}
 }

@@ -5,16 +5,14 @@ package tasklog
 import (
 	"strings"
 	"testing"
-
-	"github.com/volley-batch/volley/internal/text/finding"
 )
 
-func TestDeletedLogsAreOneWarning(t *testing.T) {
+func TestDeletedLogsAreOneLine(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	WarnDeleted(&out, 0)
-	WarnDeleted(&out, 2)
-	if strings.Count(out.String(), finding.ReusedLogDeleted.Name) != 1 {
+	ReportDeleted(&out, 0)
+	ReportDeleted(&out, 2)
+	if strings.Count(out.String(), " is gone") != 1 {
 		t.Errorf("got %q", out.String())
 	}
 }

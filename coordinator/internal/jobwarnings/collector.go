@@ -9,7 +9,6 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/taskwaits"
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/job/loginenv"
 	"github.com/volley-batch/volley/internal/job/nodefacts"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/finding/legacy"
@@ -131,20 +130,12 @@ func addTaskFindings(l *List, step string, found state.TaskFindings) {
 	}
 }
 
-// LiveWarnings returns Job.task_warnings, before the rules are applied. There is a single one for dropped variables,
-// which also has the names that ended tasks have reported.
+// LiveWarnings returns Job.task_warnings, before the rules are applied.
 func (c Collector) LiveWarnings(j *state.Job) (list []*volleyv1.TaskWarning) {
-	dropped := state.DroppedVariablesOf(c.State, j)
 	if c.Waits != nil {
-		for _, w := range c.Waits.WarningsOf(c.State, j) {
-			if finding.LoginVariablesDropped.Is(w.GetFinding()) {
-				dropped = append(dropped, loginenv.NamesInWarning(w.GetFinding())...)
-			} else {
-				list = append(list, w)
-			}
-		}
+		list = append(list, c.Waits.WarningsOf(c.State, j)...)
 	}
-	for _, f := range finding.Append(nil, loginenv.WarnOfDropped(dropped), state.WarnOfGPUList(c.State, j)) {
+	if f := state.WarnOfGPUList(c.State, j); f != nil {
 		list = append(list, &volleyv1.TaskWarning{Job: j.ID, Text: finding.Sentence(f), Finding: f})
 	}
 	return list

@@ -5,7 +5,6 @@ package jobchecks
 import (
 	"context"
 	"iter"
-	"slices"
 
 	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -13,7 +12,6 @@ import (
 
 // Tasks is the part of client.Client that the checks use.
 type Tasks interface {
-	Children(context.Context, *volleyv1.ListChildrenRequest) iter.Seq2[*volleyv1.Child, error]
 	Results(context.Context, *volleyv1.ListResultsRequest) iter.Seq2[*volleyv1.Child, error]
 	Best(ctx context.Context, job string, limit uint64) (rows []*volleyv1.Child, ranked uint64, err error)
 	BestRecords(ctx context.Context, job string, limit uint64) (rows []*volleyv1.Child, ranked uint64, err error)
@@ -33,5 +31,5 @@ func Run(ctx context.Context, tasks Tasks, job *volleyv1.Job, spec *volleyv1.Job
 		return nil
 	}
 	s := subject{tasks: tasks, job: job, spec: spec, explanation: explanation}
-	return finding.ApplyRules(spec.GetWarningRules(), slices.Concat(checkCheckpoints(ctx, s), checkMetric(ctx, s)))
+	return finding.ApplyRules(spec.GetWarningRules(), checkMetric(ctx, s))
 }

@@ -32,6 +32,8 @@ var defaultRows = append([]defaultRow{
 	{"renewAnswers", "true", sendsRequestsThroughWorker},
 	{"reuse.byContent", "true", anyJob},
 	{"submit.reuse", "true", anyJob},
+	// This is no kind of warning. Workers of all versions read the rule, and then hold the sum of a task's processes to its memory.
+	{"warnings.memory-sum-above-limit", "error", anyJob},
 }, listWarningRows()...)
 
 func listWarningRows() (rows []defaultRow) {

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package loginenv decides which variables of a worker's login reach the tasks of a job with `loginEnv`, and which ones
-// a job without that key is told of.
+// a job may need.
 //
 // Only a worker in the user's own account does either. It learns that from its launch script ([OwnLoginVariable]), never
 // from a job, so no user of a cluster can ask for a worker's variables. Values never leave the machine: the worker
-// reports names, as a warning while a task runs and as facts of the node when one ends.
+// reports names, as facts of the node when a task ends.
 //
 // All functions are pure.
 //

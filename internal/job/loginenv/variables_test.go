@@ -3,13 +3,9 @@
 package loginenv
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/volley-batch/volley/internal/text/finding"
-	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 )
 
 func TestSelectPassed(t *testing.T) {
@@ -51,16 +47,4 @@ func TestExemptLoopback(t *testing.T) {
 			t.Errorf("%s: got %s", login, got)
 		}
 	}
-}
-
-func TestNamesInWarning(t *testing.T) {
-	t.Parallel()
-	var names []string
-	for i := range MaxNamed + 3 {
-		if got := NamesInWarning(WarnOfDropped(slices.Concat(names, names))); !slices.Equal(got, names[:min(i, MaxNamed)]) {
-			t.Errorf("of %d names: %v", i, got)
-		}
-		names = append(names, fmt.Sprintf("V%02d", i))
-	}
-	findingtest.WantKind(t, finding.LoginVariablesDropped, WarnOfDropped(names))
 }

@@ -3,16 +3,13 @@
 package taskdisk
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
-	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	"github.com/volley-batch/volley/worker/diskspace"
@@ -190,9 +187,7 @@ func (g *Guard) killForLimit(p *Process, bytes int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.running[p] {
-		message := fmt.Sprintf("%s: it has written %s, and resources.disk is %s", why.DiskLimit, render.Bytes(bytes), render.Bytes(p.LimitBytes))
-		p.Excess = cmp.Or(p.Excess, finding.DiskLimitExceeded.New("resources.disk", message, "limit_bytes", strconv.FormatInt(p.LimitBytes, 10)))
-		p.Kill(message)
+		p.Kill(fmt.Sprintf("%s: it has written %s, and resources.disk is %s", why.DiskLimit, render.Bytes(bytes), render.Bytes(p.LimitBytes)))
 	}
 }
 

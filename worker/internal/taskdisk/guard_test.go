@@ -11,8 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/volley-batch/volley/internal/text/finding"
-	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	"github.com/volley-batch/volley/worker/diskspace"
 )
 
@@ -97,5 +95,4 @@ func TestLimitCountsWhatTheTaskHasWritten(t *testing.T) {
 	if len(d.kills) != 1 || !strings.Contains(d.kills[0], "resources.disk is 1.5 MiB") {
 		t.Errorf("kills above its limit: %q", d.kills)
 	}
-	findingtest.WantKind(t, finding.DiskLimitExceeded, p.Excess)
 }

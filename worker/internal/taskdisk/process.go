@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"time"
 
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/diskspace"
 )
 
@@ -24,8 +23,6 @@ type Process struct {
 	TmpDir func(pid int) string
 	// Kill must not block. It is not called after End.
 	Kill func(reason string)
-	// Excess is why Kill was first called; nil: it was not. It may be read after End.
-	Excess *volleyv1.Finding
 
 	began time.Time
 

@@ -16,9 +16,8 @@ import (
 )
 
 const (
-	separator        = "; "
-	restarted        = "the warm program was started again: "
-	droppedVariables = "set in your login on the host, but not given to tasks: "
+	separator = "; "
+	restarted = "the warm program was started again: "
 )
 
 // phrases gives a sentence the kind of the first row that it matches. A row has a beginning, or words from anywhere.
@@ -38,24 +37,18 @@ var phrases = []struct {
 	{kind: finding.StopWithoutMetric, beginning: "stop needs the metric"},
 	{kind: finding.OutputsMatchNothing, beginning: "no output was kept"},
 	{kind: finding.OutputsNotCopied, beginning: "the node has left the copy to outputs.to for "},
-	{kind: finding.OutputsRestored, beginning: "outputs were restored with its checkpoint"},
-	{kind: finding.AddedOutputsNotKept, beginning: "the added outputs are not kept: "},
-	{kind: finding.AddedOutputsPartial, beginning: "the added outputs are only those "},
 	{kind: finding.RanksNeverCommitted, beginning: "the ranks wrote files but never committed: "},
 	{kind: finding.RankOutputsMissing, beginning: "the outputs lack files that other ranks "},
 	{kind: finding.NodeOutputsMissing, beginning: "the outputs lack "},
 	{kind: finding.NodeOutputsDiffer, words: "the outputs have those of"},
 	{kind: finding.RankCheckpointsMissing, words: "lack those of other ranks"},
 	{kind: finding.NodeCheckpointsDiffer, words: "checkpoints have those of"},
-	{kind: finding.DiskLimitExceeded, beginning: "DiskLimitExceeded"},
 	{kind: finding.DiskFullDuringTask, beginning: "something else filled the node's disk"},
-	{kind: finding.LoginVariablesDropped, beginning: droppedVariables},
 	{kind: finding.RecordsSkipped, beginning: "every record of this run failed and was skipped"},
 	{kind: finding.RecordsSkipped, words: " records of this run after failures"},
 	{kind: finding.FilesCutAtLimit, words: " are left out, since the job would have more than "},
 	{kind: finding.InputInDoubt, words: " ran, and has changed; if tasks read it, add `reuse: "},
 	{kind: finding.CountsAsOutput, words: "; if tasks read it, add `reuse: "},
-	{kind: finding.ChangedWhileRunning, words: "; if the job itself writes it, add `reuse: "},
 }
 
 // ReadSentence returns the finding whose text is all of the sentence. It is never a hint, whatever the table says of
@@ -83,12 +76,9 @@ func readValues(kind *finding.Kind, sentence string) []string {
 	switch kind {
 	case finding.ProgramRestarted:
 		return []string{"ending", strings.TrimPrefix(sentence, restarted), "repeats_records", strconv.FormatBool(strings.Contains(sentence, "tried in a new process"))}
-	case finding.LoginVariablesDropped:
-		names, _, _ := strings.Cut(strings.TrimPrefix(sentence, droppedVariables), ";")
-		return []string{"names", strings.ReplaceAll(strings.TrimSuffix(names, " and more"), ", ", ",")}
 	case finding.DiskFullDuringTask:
 		return []string{"cause", "others"}
-	case finding.InputInDoubt, finding.CountsAsOutput, finding.ChangedWhileRunning:
+	case finding.InputInDoubt, finding.CountsAsOutput:
 		_, path, _ := strings.Cut(sentence, ": [")
 		return []string{"quoted_path", strings.TrimSuffix(path, "]}`")}
 	}

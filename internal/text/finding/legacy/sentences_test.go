@@ -28,7 +28,7 @@ func TestReadRemarks(t *testing.T) {
 		"odd; unused GPU: idle; strange":                                                                             "unnamed gpu-unused unnamed",
 		"input a has changed since it was submitted: the next run repeats this task":                                 "input-changed",
 		"1 of 4 records skipped: d.csv:7 (bad; unused GPU: quoted); the warm program was started again: exit code 1": "records-skipped program-restarted",
-		"DiskLimitExceeded: 2 GB; failed: a (b)":                                                                     "disk-limit-exceeded records-failed",
+		"DiskLimitExceeded: 2 GB; failed: a (b)":                                                                     "unnamed records-failed",
 		"metric.pattern: its change is not applied: no log; metric.pattern: no number":                               "metric-change-not-applied metric-pattern-failed",
 		"the outputs lack files that other ranks than the main one wrote; the outputs lack a.tmp":                    "rank-outputs-missing node-outputs-missing",
 	} {
@@ -45,9 +45,8 @@ func TestReadRemarks(t *testing.T) {
 func TestValuesOfSentences(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ sentence, name, want string }{
-		{"set in your login on the host, but not given to tasks: A, B and more; write `loginEnv: true`", "names", "A,B"},
 		{"the warm program was started again: it failed record after record, so those are tried in a new process", "repeats_records", "true"},
-		{"d changed while job 1 ran; if the job itself writes it, add `reuse: {ignore: [\"d\"]}`", "quoted_path", `"d"`},
+		{"d counts as an output; if tasks read it, add `reuse: {watch: [\"d\"]}`", "quoted_path", `"d"`},
 	} {
 		if got := finding.Value(ReadSentence(tt.sentence), tt.name); got != tt.want {
 			t.Errorf("%s: %s is %q", tt.sentence, tt.name, got)

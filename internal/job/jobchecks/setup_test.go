@@ -1,5 +1,0 @@
-// SPDX-License-Identifier: Apache-2.0
-
-package jobchecks
-
-import _ "github.com/volley-batch/volley/internal/testing/envtest"
