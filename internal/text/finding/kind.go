@@ -72,6 +72,7 @@ var retiredKinds = []string{
 	"index-has-labels",
 	"inner-job-reused",
 	"litter-left-out",
+	"memory-sum-above-limit",
 	"node-check-pending",
 	"older-cluster",
 	"record-file-unreadable",

@@ -27,47 +27,12 @@ var (
 		CommandRemedy:  "if tasks read it, add `--set 'reuse.watch=[<quoted_path>]'`",
 		FunctionRemedy: "if tasks read it, pass reuse={\"watch\": [<quoted_path>]}",
 	})
-	ChangedWhileRunning = define(topicEarlierResults, &Kind{
-		Name:           "changed-while-running",
-		Severity:       Info,
-		Meaning:        "A path changed while the earlier job ran. If the job writes it, every run repeats all tasks.",
-		Remedy:         "if the job itself writes it, add `reuse: {ignore: [<quoted_path>]}`",
-		CommandRemedy:  "if the job itself writes it, add `--set 'reuse.ignore=[<quoted_path>]'`",
-		FunctionRemedy: "if the job itself writes it, pass reuse={\"ignore\": [<quoted_path>]}",
-	})
-	WrittenFileGone = define(topicEarlierResults, &Kind{
-		Name:         "written-file-gone",
-		Severity:     Info,
-		Meaning:      "A file that the job wrote is gone, and its tasks do not run again for that.",
-		Remedy:       "--fresh runs the job again",
-		PythonRemedy: "fresh=True runs the job again",
-		Separator:    ": ",
-	})
-	KeptOutputsMissing = define(topicEarlierResults, &Kind{
-		Name:     "kept-outputs-missing",
-		Severity: Warning,
-		Meaning:  "`--keep-done` keeps tasks of a line whose output folder has been removed since.",
-		Remedy:   "to make all files again, leave out --keep-done",
-	})
 	OutputsMaybeOverwritten = define(topicEarlierResults, &Kind{
 		Name:         "outputs-maybe-overwritten",
 		Severity:     Info,
 		Meaning:      "A later job with other values has used the same folder as the results that are reused.",
 		Remedy:       "if their files have the same names, use --fresh",
 		PythonRemedy: "if their files have the same names, use fresh=True",
-	})
-	OutputsNotChecked = define(topicEarlierResults, &Kind{
-		Name:     "outputs-not-checked",
-		Severity: Info,
-		Meaning:  "Results are reused although it could not be checked that their outputs still exist.",
-		Default:  Ignore,
-	})
-	ListedFileRemoved = define(topicEarlierResults, &Kind{
-		Name:         "listed-file-removed",
-		Severity:     Info,
-		Meaning:      "A file such as an editor's backup was removed from a folder that tasks list, which repeats nothing.",
-		Remedy:       "if tasks took it for data, use --fresh",
-		PythonRemedy: "if tasks took it for data, use fresh=True",
 	})
 	InstalledFileChanged = define(topicEarlierResults, &Kind{
 		Name:         "installed-file-changed",
@@ -123,16 +88,6 @@ var (
 		Name:     "metric-change-not-applied",
 		Severity: Critical,
 		Meaning:  "A reused result keeps the values of the earlier metric, because its log could not be read again. `--fresh` computes it again.",
-	})
-	AddedOutputsNotKept = define(topicEarlierResults, &Kind{
-		Name:     "added-outputs-not-kept",
-		Severity: Warning,
-		Meaning:  "A reused result lacks the files that were added to `outputs` after it had run. `--fresh` computes it again.",
-	})
-	AddedOutputsPartial = define(topicEarlierResults, &Kind{
-		Name:     "added-outputs-partial",
-		Severity: Warning,
-		Meaning:  "Of the files that were added to `outputs`, a reused result has only those that its last attempt has left. `--fresh` computes it again.",
 	})
 	RowsOfUnknownRecords = define(topicEarlierResults, &Kind{
 		Name:     "rows-of-unknown-records",

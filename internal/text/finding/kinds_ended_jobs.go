@@ -11,14 +11,6 @@ var (
 		Remedy:    "write it to results.json in the task's directory, or set `metric.pattern`",
 		Separator: ": ",
 	})
-	NoCheckpointSaved = define(topicCheckpoints, &Kind{
-		Name:           "no-checkpoint-saved",
-		Severity:       Warning,
-		Meaning:        "A job has `checkpoint`, but its tasks have saved nothing there.",
-		Remedy:         "if the program saves elsewhere, set checkpoint.dir to that folder, or to `.`",
-		FunctionRemedy: `save into volley.checkpoint_dir(), or name the folder of the saves in checkpoint={"dir": …}`,
-		Separator:      ": ",
-	})
 	CheckpointNotUsed = define(topicCheckpoints, &Kind{
 		Name:           "checkpoint-not-used",
 		Severity:       Info,
@@ -26,15 +18,6 @@ var (
 		Remedy:         "to continue from there, add --set checkpoint.from=<from>",
 		FunctionRemedy: `to continue from there, pass checkpoint={"from": "<from>"}`,
 		PythonRemedy:   `to continue from there, pass set={"checkpoint.from": "<from>"}`,
-		Separator:      ": ",
-	})
-	FilesLostWithMachine = define(topicWritten, &Kind{
-		Name:           "files-lost-with-machine",
-		Severity:       Warning,
-		Meaning:        "Tasks have left files on machines that their pool will end.",
-		Remedy:         "name them in `outputs` to keep them",
-		FunctionRemedy: "name them in outputs= to keep them",
-		CommandRemedy:  "name them in `--set 'outputs=[FILE]'` to keep them",
 		Separator:      ": ",
 	})
 	OutputsClash = define(topicWritten, &Kind{

@@ -38,10 +38,4 @@ var (
 		Meaning:       "Files that an ended task had in its directory are missing or have changed.",
 		IsOutsideJobs: true,
 	})
-	ReusedLogDeleted = define(topicRunning, &Kind{
-		Name:          "reused-log-deleted",
-		Severity:      Warning,
-		Meaning:       "The log of a reused task was deleted with the job that ran it.",
-		IsOutsideJobs: true,
-	})
 )

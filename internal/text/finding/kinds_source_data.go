@@ -137,14 +137,6 @@ var (
 		Remedy:  "name it in `columns`",
 		Default: Warn,
 	})
-	SidecarsNotSent = define(topicRecords, &Kind{
-		Name:           "sidecars-not-sent",
-		Severity:       Warning,
-		Meaning:        "Files that are named like the records, such as their labels, are not sent to the nodes.",
-		Remedy:         "if tasks read them, write `sendData: true`",
-		FunctionRemedy: "if tasks read them, write sendData=True",
-		Separator:      ": ",
-	})
 	WholeShardFails = define(topicRecords, &Kind{
 		Name:     "whole-shard-fails",
 		Severity: Warning,

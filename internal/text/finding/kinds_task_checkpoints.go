@@ -41,9 +41,4 @@ var (
 		Severity: Critical,
 		Meaning:  "A checkpoint of several nodes may differ from what a shared folder would have.",
 	})
-	OutputsRestored = define(topicCheckpoints, &Kind{
-		Name:     "outputs-restored",
-		Severity: Info,
-		Meaning:  "An attempt that has failed began with the outputs of an earlier one, which may have been in its way.",
-	})
 )

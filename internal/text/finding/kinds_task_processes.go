@@ -24,15 +24,6 @@ var (
 		Remedy:    "read it from the file {records}",
 		Separator: ": ",
 	})
-	// LoginVariablesDropped has the value names, with commas between them.
-	LoginVariablesDropped = define(topicRunning, &Kind{
-		Name:           "login-variables-dropped",
-		Severity:       Warning,
-		Meaning:        "Your login on a host sets variables that the job may need and does not get.",
-		Remedy:         "write `loginEnv: true` or add `--set loginEnv=true` to pass them on (false ends this warning)",
-		FunctionRemedy: "pass loginEnv=True to pass them on (False ends this warning)",
-		PythonRemedy:   "write `loginEnv: true` or add set={\"loginEnv\": True} to pass them on (false ends this warning)",
-	})
 	LogIncomplete = define(topicRunning, &Kind{
 		Name:     "log-incomplete",
 		Severity: Warning,
@@ -44,27 +35,5 @@ var (
 		Severity: Warning,
 		Default:  Fail,
 		Meaning:  "A node's disk was full when a task ended, so its files may be incomplete or deleted. Free some space there, and run the task again.",
-	})
-	// MemoryLimitExceeded has the value limit_bytes.
-	MemoryLimitExceeded = define(topicRunning, &Kind{
-		Name:           "memory-limit-exceeded",
-		Severity:       Warning,
-		Meaning:        "A task was killed because it held more than `resources.memory`.",
-		Remedy:         "raise `resources.memory`, or use less",
-		FunctionRemedy: "raise memory=, or use less",
-	})
-	// MemorySumAboveLimit has the value limit_bytes. Where it is an error, the worker kills the task.
-	MemorySumAboveLimit = define(topicRunning, &Kind{
-		Name:           "memory-sum-above-limit",
-		Severity:       Warning,
-		Meaning:        "On a node without cgroups, the processes of a task have together held more than `resources.memory`. If this is an error, the task is killed.",
-		Remedy:         "raise `resources.memory`, or start fewer processes",
-		FunctionRemedy: "raise memory=, or start fewer processes",
-		Default:        Fail,
-	})
-	DiskLimitExceeded = define(topicRunning, &Kind{
-		Name:     "disk-limit-exceeded",
-		Severity: Warning,
-		Meaning:  "A task was killed because it had written more than `resources.disk`. Raise that limit, or write less.",
 	})
 )
