@@ -11,12 +11,11 @@ import (
 	"github.com/volley-batch/volley/internal/text/finding"
 )
 
-// formatRules leaves out the rules that are the defaults of their kinds.
+// formatRules leaves out the rules that are defaults.
 func formatRules(spec jobSpec) string {
 	ownOf := func(names []string, action finding.Action) []string {
 		return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-			kind := finding.KindNamed(name)
-			return kind != nil && kind.Default == action
+			return slices.ContainsFunc(defaultRows, func(row defaultRow) bool { return row.key == "warnings."+name && row.value == string(action) })
 		})
 	}
 	rules := spec.GetWarningRules()
