@@ -109,7 +109,7 @@ func checkClockSkew(r *Report, addr string, skew, rtt time.Duration) {
 	}
 }
 
-// countNodes reports the nodes that are in a state that somebody has wanted.
+// countNodes reports the nodes in a state that somebody has wanted, or that ends by itself.
 func countNodes(r *Report, nodes []*volleyv1.Node) {
 	names := map[volleyv1.NodeState][]string{}
 	ready := 0
@@ -125,7 +125,7 @@ func countNodes(r *Report, nodes []*volleyv1.Node) {
 	if ready > 0 {
 		r.ok("nodes", "", "%s work", plural(ready, "node accepts", "nodes accept"))
 	}
-	for _, state := range []volleyv1.NodeState{volleyv1.NodeState_NODE_STATE_DRAINING, volleyv1.NodeState_NODE_STATE_DRAINED} {
+	for _, state := range []volleyv1.NodeState{volleyv1.NodeState_NODE_STATE_DRAINING, volleyv1.NodeState_NODE_STATE_DRAINED, volleyv1.NodeState_NODE_STATE_DISCONNECTED} {
 		if list := names[state]; len(list) > 0 {
 			r.ok("nodes", "", "%s %s: %s", plural(len(list), "node", "nodes"), strings.ToLower(render.Enum(state)), abbreviateNames(list))
 		}

@@ -31,7 +31,11 @@ func describeSoundCoordinators(list []*volleyv1.Coordinator, problems Report) (r
 		}
 	}
 	if q := health.CountQuorum(list); q.Voters > 0 {
-		r.ok("leader", "", "there is one")
+		if q.Leaders > 1 {
+			r.ok("leader", "", "it is just changing")
+		} else {
+			r.ok("leader", "", "there is one")
+		}
 		r.ok("majority", "", "%s, %d may fail", plural(q.Up, "voting coordinator is up", "voting coordinators are up"), q.Up-q.Needed)
 	}
 	return slices.DeleteFunc(r, func(sound Finding) bool {

@@ -3,9 +3,6 @@
 package doctor
 
 import (
-	"fmt"
-
-	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -13,7 +10,7 @@ import (
 // Images reports what a probe of this machine has found about container images.
 func Images(support *volleyv1.ImageSupport) (r Report) {
 	if text := render.ImageRefusal(support); text != "" {
-		r.warn("images", finding.NodeWithoutImages.New("", fmt.Sprintf("this user %s", text)))
+		r.ok("images", "", "this user %s; only jobs with an `image` need that", text)
 	} else {
 		r.ok("images", "", "this user can run tasks in container images")
 	}

@@ -42,10 +42,7 @@ func Problems(list []*volleyv1.Problem) (r Report) {
 func foldNodes(f *Finding, names []string) (isFolded bool) {
 	var count string
 	switch finding.KindNamed(f.Kind) {
-	case finding.NodeWithoutImages:
-		f.Subject = abbreviateNames(names)
-		return true
-	case finding.NodeLost, finding.SpotNodeLost, finding.NodeDisconnected:
+	case finding.NodeLost:
 		count = plural(len(names), "node", "nodes")
 	case finding.NodeVersionDiffers:
 		count = plural(len(names), "node is", "nodes are")
@@ -69,7 +66,7 @@ func levelOfKind(kind string) Level {
 // checkOfKind returns Finding.Check. By default, it is the first word of the kind.
 func checkOfKind(kind string) string {
 	switch finding.KindNamed(kind) {
-	case finding.NoLeader, finding.SeveralLeaders:
+	case finding.NoLeader:
 		return "leader"
 	case finding.NoMajority, finding.BareMajority, finding.TwoCoordinators:
 		return "majority"
@@ -83,12 +80,10 @@ func checkOfKind(kind string) string {
 		return "store"
 	case finding.NodeDiskFull:
 		return "disk"
-	case finding.NodeLost, finding.SpotNodeLost, finding.NodeDisconnected, finding.NoReadyNode, finding.NodeNameShared, finding.NodeClosed, finding.NodeLacksHomes:
+	case finding.NodeLost, finding.NoReadyNode, finding.NodeNameShared, finding.NodeClosed, finding.NodeLacksHomes:
 		return "nodes"
 	case finding.NodeVersionDiffers:
 		return "version"
-	case finding.NodeWithoutImages:
-		return "images"
 	}
 	word, _, _ := strings.Cut(kind, "-")
 	return render.Clean(word)

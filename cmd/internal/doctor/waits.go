@@ -6,7 +6,6 @@ import (
 	"iter"
 	"time"
 
-	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -14,8 +13,8 @@ import (
 // maxCheckedJobs bounds the jobs of each list that Waits reads.
 const maxCheckedJobs = 10_000
 
-// Waits reports for what the tasks of jobs wait, with one finding for each kind. A pause ends by itself, and is a
-// warning. A store or a disk needs somebody, and fails the check.
+// Waits reports for what the tasks of jobs wait, with one finding for each kind. A pause ends by itself.
+// A store or a disk needs somebody, and fails the check.
 func Waits(now time.Time, lists ...iter.Seq2[*volleyv1.Job, error]) (r Report) {
 	var firsts []*volleyv1.Wait
 	jobsByKind := map[volleyv1.WaitKind][]string{}
@@ -47,7 +46,7 @@ func Waits(now time.Time, lists ...iter.Seq2[*volleyv1.Job, error]) (r Report) {
 			text += "; other jobs with such a wait: " + abbreviateNames(ids[1:])
 		}
 		if w.GetKind() == volleyv1.WaitKind_WAIT_KIND_PAUSE {
-			r.warn("waits", finding.TasksPaused.NewWithRemedy("job "+ids[0], text, render.WaitRemedy(w)))
+			r.ok("waits", "job "+ids[0], "%s", text)
 		} else {
 			r.fail("waits", "job "+ids[0], render.WaitRemedy(w), "%s", text)
 		}

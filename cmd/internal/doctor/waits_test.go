@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -18,8 +17,7 @@ func TestWaitsFailUnlessTheyEndByThemselves(t *testing.T) {
 			yield(&volleyv1.Job{Id: id, Waits: waits}, nil)
 		}
 	})
-	wantKind(t, r, finding.TasksPaused)
-	if len(r) != 2 || r.Count(Fail) != 1 || r.Count(Warn) != 1 {
+	if len(r) != 2 || r.Count(Fail) != 1 || r.Count(OK) != 1 {
 		t.Errorf("%+v", r)
 	}
 }

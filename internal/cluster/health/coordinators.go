@@ -51,13 +51,6 @@ func describeNoLeader(f *Facts) string {
 	return ""
 }
 
-func describeSeveralLeaders(f *Facts) string {
-	if q := CountQuorum(f.Coordinators); q.Leaders > 1 {
-		return fmt.Sprintf("%d coordinators claim to be the leader", q.Leaders)
-	}
-	return ""
-}
-
 func describeNoMajority(f *Facts) string {
 	if q := CountQuorum(f.Coordinators); q.Voters > 0 && q.Up < q.Needed {
 		return fmt.Sprintf("%d of %d voting coordinators are up, %d are needed", q.Up, q.Voters, q.Needed)

@@ -32,16 +32,15 @@ func ofLiveNodes(describe func(*Facts, Node) string) finder {
 	}
 }
 
-func findLostNodes(isSpot bool) finder {
-	return func(f *Facts) map[string]string {
-		texts := map[string]string{}
-		for _, n := range f.Nodes {
-			if n.GetState() == volleyv1.NodeState_NODE_STATE_LOST && n.GetSpot() == isSpot {
-				texts[n.GetName()] = "it is lost"
-			}
+// findLostNodes leaves out Spot machines, which are expected to vanish.
+func findLostNodes(f *Facts) map[string]string {
+	texts := map[string]string{}
+	for _, n := range f.Nodes {
+		if n.GetState() == volleyv1.NodeState_NODE_STATE_LOST && !n.GetSpot() {
+			texts[n.GetName()] = "it is lost"
 		}
-		return texts
 	}
+	return texts
 }
 
 func findFailedGPUs(f *Facts) map[string]string {
@@ -141,21 +140,12 @@ func describeStalledTransfers(_ *Facts, n Node) string {
 	return ""
 }
 
-func describeDisconnection(_ *Facts, n Node) string {
-	if n.GetState() == volleyv1.NodeState_NODE_STATE_DISCONNECTED {
-		return "it is without a session"
-	}
-	return ""
-}
-
 func describeNodeVersion(f *Facts, n Node) string {
 	if n.GetVersion() != f.Version {
 		return fmt.Sprintf("it is of version %s, the coordinator is %s", n.GetVersion(), f.Version)
 	}
 	return ""
 }
-
-func describeImageRefusal(_ *Facts, n Node) string { return render.ImageRefusal(n.GetImages()) }
 
 func describeNodeStore(_ *Facts, n Node) string { return describeStoreError(n.StoreError) }
 

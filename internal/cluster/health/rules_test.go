@@ -63,12 +63,12 @@ func TestRules(t *testing.T) {
 			f.Nodes[0].Version = "v0"
 			f.Devices[0].State = volleyv1.DeviceState_DEVICE_STATE_FAILED
 		}},
-		{"lost Spot node", "spot-node-lost a", func(f *Facts) {
+		{"lost Spot node", "", func(f *Facts) {
 			f.Nodes[0].State = volleyv1.NodeState_NODE_STATE_LOST
 			f.Nodes[0].Spot = true
 		}},
 		{"node that has left", "", func(f *Facts) { f.Nodes[0].State = volleyv1.NodeState_NODE_STATE_LEFT }},
-		{"no session", "node-disconnected a", func(f *Facts) { f.Nodes[0].State = volleyv1.NodeState_NODE_STATE_DISCONNECTED }},
+		{"no session", "", func(f *Facts) { f.Nodes[0].State = volleyv1.NodeState_NODE_STATE_DISCONNECTED }},
 		{"no nodes", "no-ready-node", func(f *Facts) { f.Nodes = nil }},
 		{"closed node", "node-closed a", func(f *Facts) { f.Nodes[0].Fault = "its health check fails:\nno /data" }},
 		{"homes", "node-lacks-homes a", func(f *Facts) { f.Nodes[0].MissingHomes = 2 }},
@@ -76,7 +76,7 @@ func TestRules(t *testing.T) {
 		{"store of a node", "node-store-failing a", func(f *Facts) { f.Nodes[0].StoreError = strings.Repeat("denied\n", 1000) }},
 		{"transfers", "transfers-stalled a", func(f *Facts) { f.Nodes[0].StalledTasks = 1 }},
 		{"old node", "node-version-differs a", func(f *Facts) { f.Nodes[0].Version = "v0" }},
-		{"images", "node-without-images a", func(f *Facts) { f.Nodes[0].Images = &volleyv1.ImageSupport{Refusal: "no"} }},
+		{"images", "", func(f *Facts) { f.Nodes[0].Images = &volleyv1.ImageSupport{Refusal: "no"} }},
 		{"twins", "node-name-shared b", func(f *Facts) { f.Nodes[0].Name = "b" }},
 		{"drain", "drain-stuck a", func(f *Facts) {
 			f.Nodes[0].DrainStopping = true
@@ -107,7 +107,7 @@ func TestRules(t *testing.T) {
 			f.Coordinators = f.Coordinators[:2]
 		}},
 		{"no leader", "no-leader", func(f *Facts) { f.Coordinators[0].Leader = false }},
-		{"two leaders", "several-leaders", func(f *Facts) { f.Coordinators[1].Leader = true }},
+		{"two leaders", "", func(f *Facts) { f.Coordinators[1].Leader = true }},
 		{"queues", "queue-blocked x, queue-blocked y", func(f *Facts) { f.BlockedQueues = map[string]uint64{"y": 1, "x": 2} }},
 		{"budget", "limit-exhausted api", func(f *Facts) { f.Limits[0].RateStates[0].SpentUntil = 1 }},
 		{"open store", "store-open /srv", func(f *Facts) { f.OpenStores = map[string]os.FileMode{"/srv": 0o755} }},
