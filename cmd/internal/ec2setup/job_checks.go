@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/aws/ec2account"
@@ -42,7 +41,11 @@ func checkJobs(ctx context.Context, account dataProber, settings *volleyv1.Provi
 	warnings := map[*volleyv1.JobSpec][]*volleyv1.Finding{}
 	probed := map[bucketUse]lack{}
 	for _, spec := range specs {
-		lacks := []lack{checkInstaller(spec.GetEnvironment(), settings), checkGPUMemory(spec)}
+		if env := spec.GetEnvironment(); mayRefuse && needsConda(env) {
+			return nil, errors.New(env.GetSource() + " needs conda, which the instances lack: " +
+				"install micromamba into ~/.local/bin with --setup, give an --ami that has conda, or use a requirements.txt")
+		}
+		lacks := []lack{checkGPUMemory(spec)}
 		for _, use := range listBucketUses(spec) {
 			if _, isProbed := probed[use]; !isProbed && len(probed) < maxProbes {
 				probed[use] = use.judgeAccess(account.ProbeData(ctx, use.url), account.DescribeWorkerRole())
@@ -66,22 +69,10 @@ func checkGPUMemory(spec *volleyv1.JobSpec) lack {
 	return lack{warning: finding.CheaperGPUsExcluded.New("resources.gpu.memory", "the cheaper A10G and L4 have 24 GB, which is less than 24 GiB")}
 }
 
-// checkInstaller is about conda, the only installer that a node does not get by itself. An environment that is
-// installed on the submitter's machine has a platform, and pip can stand in for it.
-func checkInstaller(env *volleyv1.Environment, settings *volleyv1.Provider) lack {
-	needsConda := len(env.GetRecipe().GetPackages().GetConda()) > 0 && env.GetRecipe().GetPlatform() == ""
-	setup := strings.ToLower(settings.GetSetup())
-	mayInstall := slices.ContainsFunc([]string{"conda", "mamba", "miniforge"}, func(word string) bool { return strings.Contains(setup, word) })
-	switch {
-	case !needsConda, mayInstall:
-		return lack{}
-	case settings.GetEc2().GetAmi() != "":
-		return lack{warning: finding.InstancesLackConda.NewWithRemedy(env.GetSource(), env.GetSource()+" needs conda or micromamba", "if your AMI has neither, install one with --setup")}
-	}
-	return lack{
-		warning:   finding.InstancesLackConda.New(env.GetSource(), env.GetSource()+" needs conda, which the instances lack"),
-		isCertain: env.GetChosen(), // otherwise it is built only if the node lacks a module
-	}
+// needsConda is about the only installer that a node does not get by itself. An environment that is installed on the
+// submitter's machine has a platform, and pip can stand in for it. One that was not chosen may never be built.
+func needsConda(env *volleyv1.Environment) bool {
+	return env.GetChosen() && len(env.GetRecipe().GetPackages().GetConda()) > 0 && env.GetRecipe().GetPlatform() == ""
 }
 
 // bucketUser says who reaches a bucket, and with whose rights.

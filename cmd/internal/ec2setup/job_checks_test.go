@@ -48,10 +48,9 @@ func TestOnlyCertainFailuresAreRefused(t *testing.T) {
 		{`outputs {to: "s3://missing/a"}`, "", finding.BucketNotAccessible.Name + ": the bucket of s3://missing/a does not exist"},
 		{`resources {gpu_request {memory_bytes: 25769803776}}`, "", finding.CheaperGPUsExcluded.Name},
 		{conda, "", "refused: e.yml needs conda"},
-		{conda, `setup: "./prepare.sh"`, finding.InstancesLackConda.Name + ": e.yml needs conda"},
 		{conda, `setup: "bash Miniforge3.sh -b"`, "nothing"},
-		{conda, `ec2 {ami: "ami-1"}`, finding.InstancesLackConda.Name + ": e.yml needs conda or micromamba: if your AMI"},
-		{strings.Replace(conda, "true", "false", 1), "", finding.InstancesLackConda.Name + ": e.yml needs conda"},
+		{conda, `ec2 {ami: "ami-1"}`, "nothing"},
+		{strings.Replace(conda, "true", "false", 1), "", "nothing"},
 		{`environment {chosen: true recipe {platform: "linux" packages {conda: "numpy"}}}`, "", "nothing"},
 	} {
 		var spec volleyv1.JobSpec

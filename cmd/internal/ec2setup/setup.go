@@ -79,7 +79,9 @@ func Prepare(ctx context.Context, account *ec2account.Account, target *volleyv1.
 	if err := checkBudget(s.Pool.GetScaling(), s.offers, specs); err != nil {
 		return nil, err
 	}
-	s.noteSpending(ctx, specs)
+	if err := s.checkSpending(ctx, specs); err != nil {
+		return nil, err
+	}
 	if err := s.findProgram(target.GetProvider().GetBinary()); err != nil {
 		return nil, err
 	}
@@ -125,8 +127,8 @@ func (s *Setup) Apply(ctx context.Context) (warnings []*volleyv1.Finding, _ erro
 	s.copyPlanToPool()
 	warnings = s.Plan.TakeWarnings()
 	if s.Pool.GetProvider().GetEc2().GetManaged().GetCoordinatorInVpc() { // it sees only the bucket's copy
-		if _, err := s.ledger.Share(ctx, nil); err != nil {
-			warnings = append(warnings, warnOfUnknownSpending(err))
+		if _, err := s.ledger.Share(ctx, nil); err != nil && s.hasBudget() {
+			return nil, refuseUnknownSpending(err)
 		}
 	}
 	return warnings, nil
@@ -158,21 +160,26 @@ func listMultiNodeTypes(offers []*volleyv1.Offer, specs []*volleyv1.JobSpec) (ty
 	return slices.Compact(types)
 }
 
-// noteSpending refuses nothing, since a job waits until its budget has room.
-func (s *Setup) noteSpending(ctx context.Context, specs []*volleyv1.JobSpec) {
+func (s *Setup) hasBudget() bool {
 	scaling := s.Pool.GetScaling()
-	if scaling == nil || scaling.BudgetPerDay == nil {
-		return
+	return scaling != nil && scaling.BudgetPerDay != nil
+}
+
+// checkSpending refuses a budget that cannot be kept. One that is spent is no error, since a job waits until it has room.
+func (s *Setup) checkSpending(ctx context.Context, specs []*volleyv1.JobSpec) error {
+	if !s.hasBudget() {
+		return nil
 	}
 	records, err := s.ledger.Read(ctx)
 	if err != nil {
-		s.Warnings = append(s.Warnings, warnOfUnknownSpending(err))
+		return refuseUnknownSpending(err)
 	}
 	spent := records.CostLastDay(time.Now())
 	if spent > 0 {
 		s.notes = append(s.notes, fmt.Sprintf("your runs of the last 24 hours have spent $%s of that budget", render.Money(spent)))
 	}
-	s.Warnings = finding.Append(s.Warnings, checkRestOfBudget(scaling.GetBudgetPerDay()-spent, s.offers, specs))
+	s.Warnings = finding.Append(s.Warnings, checkRestOfBudget(s.Pool.GetScaling().GetBudgetPerDay()-spent, s.offers, specs))
+	return nil
 }
 
 func checkRestOfBudget(dollars float64, offers []*volleyv1.Offer, specs []*volleyv1.JobSpec) *volleyv1.Finding {
@@ -182,8 +189,8 @@ func checkRestOfBudget(dollars float64, offers []*volleyv1.Offer, specs []*volle
 	return nil
 }
 
-func warnOfUnknownSpending(cause error) *volleyv1.Finding {
-	return finding.SpendingUnknown.New("", "a budget may miss what your other runs have spent: "+cause.Error())
+func refuseUnknownSpending(cause error) error {
+	return fmt.Errorf("--budget cannot be kept, because what your other runs have spent is not known: %w; mend that, or leave out --budget", cause)
 }
 
 // listWork returns the jobs and steps that have tasks, and the most data that one of them names.

@@ -284,7 +284,7 @@ func (f *fleet) preparePlan(r *round, pausedReason string) PoolInput {
 	r.st.Launches().Describe(info, r.now.UnixMilli())
 	in := PoolInput{
 		Settings: info.Pool, Offers: f.offers, Launches: r.st.Launches().OfPool(f.pool),
-		PausedReason: pausedReason, CostLastDay: info.CostLastDay, Proof: f.proofOfSettings(r),
+		PausedReason: cmp.Or(pausedReason, f.budget.describeHold(r)), CostLastDay: info.CostLastDay, Proof: f.proofOfSettings(r),
 	}
 	if len(r.keptHosts[f.pool]) > 0 {
 		in.Offers = slices.DeleteFunc(slices.Clone(f.offers), func(offer *volleyv1.Offer) bool { return !r.wantsOffer(f.pool, offer) })

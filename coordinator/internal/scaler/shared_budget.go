@@ -13,8 +13,6 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/cluster/spending"
 	"github.com/volley-batch/volley/internal/job/builtin"
-	"github.com/volley-batch/volley/internal/text/finding"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
@@ -119,16 +117,17 @@ func (b *sharedBudget) isInForce(r *round) bool {
 	return scaling != nil && scaling.BudgetPerDay != nil
 }
 
-// delaysLaunches is true until the others were asked. A failure counts as an answer, and has a warning.
+// delaysLaunches is true until the others were asked. A failure counts as an answer; see describeHold.
 func (b *sharedBudget) delaysLaunches(r *round) bool {
 	return b.isInForce(r) && r.now.Sub(b.call.endedAt) > maxShareAge
 }
 
-func (b *sharedBudget) listWarnings(r *round) []*volleyv1.Finding {
+// describeHold says why no machine may start until the next exchange succeeds, or returns "".
+func (b *sharedBudget) describeHold(r *round) string {
 	if !b.isInForce(r) || b.call.err == nil {
-		return nil
+		return ""
 	}
-	return []*volleyv1.Finding{finding.SpendingUnknown.New("", "the budget may miss what your other runs have spent: "+b.call.err.Error())}
+	return storedText("its budget cannot be kept while what your other runs have spent is not known: " + b.call.err.Error())
 }
 
 // addOthersTo subtracts the pool's own cost rather than its records: the state forgets old launches, and keeps their cost.

@@ -15,8 +15,6 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/internal/provider"
 	"github.com/volley-batch/volley/internal/cluster/spending"
-	"github.com/volley-batch/volley/internal/text/finding"
-	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -80,13 +78,22 @@ func TestPoolsOfCommandsShareABudget(t *testing.T) {
 	})
 }
 
-func TestUnreachableLedgerOnlyWarns(t *testing.T) {
+func TestNoMachineStartsWhileSpendingIsUnknown(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		_, describe := startSpender(t, &fakeLedger{records: spending.Records{}, err: errors.New("access denied")}, "on.ec2-1")
-		findingtest.WantKind(t, finding.SpendingUnknown, describe().GetFindings()...)
-		if info := describe(); info.Machines != 1 || !strings.Contains(fmt.Sprint(info.Warnings), "access denied") {
-			t.Errorf("got %v", info)
+		ledger := &fakeLedger{records: spending.Records{}, err: errors.New("access denied")}
+		g, describe := startSpender(t, ledger, "on.ec2-1")
+		var waits string
+		g.withState(func() { waits = fmt.Sprint(g.state.Pools().MachineWaits()) })
+		if info := describe(); info.Machines != 0 || !strings.Contains(waits, "access denied") {
+			t.Errorf("got %v, and the job waits for %s", info, waits)
+		}
+		ledger.mu.Lock()
+		ledger.err = nil
+		ledger.mu.Unlock()
+		g.wait(time.Minute)
+		if info := describe(); info.Machines != 1 {
+			t.Errorf("with the ledger back: %v", info)
 		}
 	})
 }

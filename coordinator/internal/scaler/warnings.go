@@ -13,7 +13,7 @@ func publishWarnings(r *round, fleetsByPool map[string]*fleet) {
 	sentences := map[string][]string{}
 	hostErrors := map[string][]string{}
 	for pool, f := range fleetsByPool {
-		findings[pool] = append(f.budget.listWarnings(r), f.listFallbacks()...)
+		findings[pool] = f.listFallbacks()
 		for _, sentence := range finding.Sentences(findings[pool]) {
 			sentences[pool] = append(sentences[pool], storedText(sentence))
 		}
