@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -17,7 +16,6 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/ratespec"
-	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -260,28 +258,14 @@ func putLimit(ctx context.Context, a *app, name string, put func(*client.Client,
 			return err
 		}
 		l := info.GetLimit()
-		budgetsBefore := moneyWindows(l)
 		if err := change(l); err != nil {
 			return err
 		}
 		if l, err = put(s.Client, ctx, l); err != nil {
 			return err
 		}
-		if slices.ContainsFunc(moneyWindows(l), func(w volleyv1.Calendar) bool { return !slices.Contains(budgetsBefore, w) }) {
-			a.showWarnings(finding.BudgetStartsNow.New(name, "the new budget counts from now on, without what was spent before"))
-		}
 		return printLimitSettings(a.out, l)
 	})
-}
-
-// moneyWindows returns the windows in which a limit has a budget of money.
-func moneyWindows(l *volleyv1.Limit) (windows []volleyv1.Calendar) {
-	for _, rate := range l.GetRates() {
-		if rate.GetMoney() {
-			windows = append(windows, rate.GetCalendar())
-		}
-	}
-	return windows
 }
 
 func findLimit(ctx context.Context, s *session, name string) (*volleyv1.LimitInfo, error) {

@@ -255,6 +255,9 @@ func (s *submitter) prepareEntry(ctx context.Context, who request.Caller, req *v
 	if err := checkSharedPath(ctx, s.engine, s.workers, spec, who.User); err != nil {
 		return nil, err
 	}
+	if err := checkNestedBudget(ctx, s.engine, who, spec); err != nil {
+		return nil, err
+	}
 	if spec.NextInScoreGroup, err = jobspec.FindScoreGroups(spec); err != nil {
 		return nil, err
 	}

@@ -44,22 +44,10 @@ func (r warningReader) view(st *state.State, j *state.Job, task *uint64) *viewed
 	if !j.IsFlow() {
 		v.list.Add("", describeSpotAdvice(spotAdvice(st, j, st.SpotPools(time.Now().UnixMilli()))))
 	}
-	v.list.Add("", hintAtNestedJobs(st, j))
 	if j.Counts().GetFailed() > 0 || j.RecordCounts().GetFailed() > 0 {
 		v.limits = limitNames(st)
 	}
 	return v
-}
-
-// hintAtNestedJobs says why an ended job's budget has seen nothing, if its tasks have submitted jobs.
-func hintAtNestedJobs(st *state.State, j *state.Job) *volleyv1.Finding {
-	if j.Spec.GetBudget() == nil || !j.Terminal() || len(j.Proto().GetBill().GetLimits()) > 0 {
-		return nil
-	}
-	if len(withJobsOfTasks(st, j)) == 1 {
-		return nil
-	}
-	return finding.NestedJobBudget.New("", "a job that a task submits, as with volley.map, has its own bill and needs its own budget")
 }
 
 // complete adds what a view must not wait for, and returns the fields warnings and found_kinds.

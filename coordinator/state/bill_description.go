@@ -92,7 +92,7 @@ func billWarnings(j *Job) []*volleyv1.Finding {
 
 // BillHints returns JobBill.hints.
 func BillHints(j *Job) []*volleyv1.Finding {
-	return finding.Append(bill.Hints(j.bill.GetLimits()), j.pace.GetIdleQuota())
+	return finding.Append(nil, j.pace.GetIdleQuota())
 }
 
 // fillBillWarnings gives a described job the findings of its bill.

@@ -167,7 +167,6 @@ def test_retry_after_a_kill_buys_nothing(api, style):
 def test_next_run_is_a_retry(api, style):
     labels, printed = run_project(api, style, retries=0)
     assert labels == 4
-    assert "run again or allow retries" in printed
     assert "limit forget" not in printed
     labels, printed = run_project(api, style, retries=0)
     assert (labels, api.list_paid_twice()) == (5, ["text 3"]), printed

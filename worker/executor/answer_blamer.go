@@ -3,6 +3,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"sync"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -28,8 +30,7 @@ type answerBlamer struct {
 	slot *Slot
 
 	mu     sync.Mutex
-	reader *dataset.Reader             // its own, since records fail on any goroutine; nil: none was needed yet
-	first  map[*Task]*volleyv1.Finding // about each open task
+	reader *dataset.Reader // its own, since records fail on any goroutine; nil: none was needed yet
 }
 
 // excuseIfKilled is called after each process. No answer is at fault if the program has not ended by itself.
@@ -48,51 +49,54 @@ func hasEndedByItself(r *Result) bool {
 // blameRecord returns a note for the error of a record, or "".
 func (b *answerBlamer) blameRecord(m *mapTask, offset uint64) string {
 	failed := m.handoutsOf([]sharding.Run{{First: offset, Count: 1}}, 0)
-	if found := b.blame(m.task, failed, func() []byte { return b.readRecord(m.tracker.Record(offset)) }); found != nil {
-		return finding.Sentence(found)
-	}
-	return ""
+	return b.blame(m.task, failed, func() []byte { return b.readRecord(m.tracker.Record(offset)) })
 }
 
 // blameShard is for a task of a map that has failed although none of its records has.
 func (b *answerBlamer) blameShard(m *mapTask, r *Result) {
 	if _, failed := m.tracker.Counts(); failed == 0 && r.Outcome == volleyv1.Outcome_OUTCOME_FAILED {
-		b.blame(m.task, m.handoutsOf([]sharding.Run{{Count: m.tracker.Len()}}, 0), nil)
+		addBlame(r, b.blame(m.task, m.handoutsOf([]sharding.Run{{Count: m.tracker.Len()}}, 0), nil))
 	}
 }
 
 // blameTask is for a task without records.
 func (b *answerBlamer) blameTask(t *Task, r *Result) {
-	parts := r.parts
-	if len(parts) == 0 {
-		parts = []partResult{{t.Index, t.Count, Result{Outcome: r.Outcome}}}
-	}
-	for i := range parts {
-		if p := &parts[i]; p.result.Outcome == volleyv1.Outcome_OUTCOME_FAILED {
-			b.blame(t, []*volleyv1.Handout{{First: p.first, Count: p.count}}, nil)
+	blamePart := func(first, count uint64, end *Result) {
+		if end.Outcome == volleyv1.Outcome_OUTCOME_FAILED {
+			addBlame(end, b.blame(t, []*volleyv1.Handout{{First: first, Count: count}}, nil))
 		}
 	}
+	if len(r.parts) == 0 {
+		blamePart(t.Index, t.Count, r)
+	}
+	for i := range r.parts {
+		blamePart(r.parts[i].first, r.parts[i].count, &r.parts[i].result)
+	}
 }
 
-// blame returns nil if it has no answer to name.
-func (b *answerBlamer) blame(t *Task, failed []*volleyv1.Handout, readRecord func() []byte) *volleyv1.Finding {
+// addBlame continues the reason of a failure with a note of blame, which may be empty.
+func addBlame(r *Result, note string) {
+	if note != "" {
+		r.Reason = cmp.Or(r.Reason, why.Exit(int32(r.ExitCode))) //nolint:gosec // an exit code is small
+		r.addReason(note)
+	}
+}
+
+// blame notes the answers that a failure follows, and returns a note for its reason. That is "" if there are none, or if
+// the next try buys new ones by itself.
+func (b *answerBlamer) blame(t *Task, failed []*volleyv1.Handout, readRecord func() []byte) string {
 	if t.IsStopped() {
-		return nil
+		return ""
 	}
-	found := describeBlame(b.slot.answers.Blame(failed, readRecord), t.Spec.GetRenewsAnswers())
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if found != nil && b.first[t] == nil {
-		b.first[t] = found
+	answers := b.slot.answers.Blame(failed, readRecord)
+	if len(answers) == 0 || t.Spec.GetRenewsAnswers() {
+		return ""
 	}
-	return found
+	return describeBlame(answers)
 }
 
-// describeBlame names the last answers, as far as they are of one limit. renews is JobSpec.renews_answers.
-func describeBlame(answers []*volleyv1.BlamedAnswer, renews bool) *volleyv1.Finding {
-	if len(answers) == 0 {
-		return nil
-	}
+// describeBlame names the last answers, as far as they are of one limit. There is at least one.
+func describeBlame(answers []*volleyv1.BlamedAnswer) string {
 	limit := answers[len(answers)-1].GetKey().GetLimit()
 	var names []string
 	for _, answer := range answers {
@@ -101,12 +105,7 @@ func describeBlame(answers []*volleyv1.BlamedAnswer, renews bool) *volleyv1.Find
 		}
 	}
 	list := strings.Join(names[max(0, len(names)-maxNamedAnswers):], " ")
-	message := "the failure follows a kept answer of limit " + limit
-	if renews {
-		const remedy = "if that answer is at fault, run again or allow retries: that buys a new one, unless all other records or tasks fail too"
-		return finding.FailedOnKeptAnswer.NewWithRemedy(limit, message, remedy, "answers", list)
-	}
-	return finding.FailedOnKeptAnswer.New(limit, message, "answers", list)
+	return "if the kept answer before it is at fault, `volley limit forget " + limit + " " + list + "` lets the next try buy a new one"
 }
 
 // readRecord returns nil after an error.
@@ -134,14 +133,7 @@ func (b *answerBlamer) closeReader() {
 }
 
 // endTask blocks until the coordinator knows the answers that a task has blamed, so that it does before any retry.
-func (b *answerBlamer) endTask(t *Task, r *Result) {
-	b.mu.Lock()
-	found := b.first[t]
-	delete(b.first, t)
-	b.mu.Unlock()
-	if found != nil {
-		r.addFinding(found)
-	}
+func (b *answerBlamer) endTask(t *Task) {
 	if blamed := b.slot.answers.EndTasks(t.indexes()); len(blamed) > 0 {
 		ctx, cancel := context.WithTimeout(b.slot.p.ctx, blameTimeout)
 		defer cancel()

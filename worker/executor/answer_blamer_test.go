@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -17,15 +16,7 @@ func TestFailureNamesTheLastAnswersOfOneLimit(t *testing.T) {
 		limit, name, _ := strings.Cut(answer, "/")
 		answers = append(answers, &volleyv1.BlamedAnswer{Key: &volleyv1.AnswerKey{Limit: limit}, Name: name})
 	}
-	if got := describeBlame(answers, false); !finding.FailedOnKeptAnswer.Is(got) || !strings.Contains(got.GetRemedy(), "`volley limit forget llm b c e f`") {
-		t.Errorf("got %v", got)
-	}
-}
-
-func TestJobThatRenewsAnswersIsToldToRunAgain(t *testing.T) {
-	t.Parallel()
-	got := describeBlame([]*volleyv1.BlamedAnswer{{Key: &volleyv1.AnswerKey{Limit: "llm"}, Name: "a"}}, true)
-	if remedy := got.GetRemedy(); !strings.Contains(remedy, "run again") || strings.Contains(remedy, "forget") || finding.Value(got, "answers") != "a" {
+	if got := describeBlame(answers); !strings.Contains(got, "`volley limit forget llm b c e f`") {
 		t.Errorf("got %v", got)
 	}
 }

@@ -114,7 +114,7 @@ func newSlot(p *Processes, number int, sock *tasksocket.Socket, waits *limit.Wai
 		s.limitURLs.file = sock.Path + routesSuffix
 	}
 	s.answers.Store = p.Answers
-	s.blamer = answerBlamer{slot: s, first: map[*Task]*volleyv1.Finding{}}
+	s.blamer = answerBlamer{slot: s}
 	p.space.addSlot(s.workdir)
 	s.onPID = func(pid int) { beginDevices(p.cfg.Devices, s.current.task, s.current.index, pid) }
 	return s
@@ -157,7 +157,7 @@ func (s *Slot) Run(t *Task, r *Result) {
 		return
 	}
 	defer s.removeDeadLink()
-	defer s.blamer.endTask(t, r)
+	defer s.blamer.endTask(t)
 	s.reads.beginTask(s.p, t)
 	defer s.reads.endTask(t, r)
 	s.gpuRemark = nil

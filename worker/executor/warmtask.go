@@ -130,5 +130,5 @@ func (t *warmTask) close(r *Result) {
 	t.mapTask.close(r)
 	t.units.close(r)
 	t.outputs.close(r)
-	t.slot.blamer.endTask(t.task, r)
+	t.slot.blamer.endTask(t.task)
 }

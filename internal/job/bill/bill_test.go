@@ -88,17 +88,16 @@ func TestEachIncidentIsToldOnce(t *testing.T) {
 		{finding.AnswersNotKept, &volleyv1.Bill{Requests: 1, NotKept: 1}, "could not be kept"},
 		{finding.CallsPaidTwice, &volleyv1.Bill{Requests: 1, Repeated: 1}, "1 call under the limit llm: catch"},
 		{finding.RecordsNotRetried, &volleyv1.Bill{Requests: 1, NotRepeated: 1}, "llm, so some may be good: catch"},
-		{finding.AnswersWorthKeeping, &volleyv1.Bill{Requests: 1, Keepable: 1}, "limit set llm --keep-answers"},
 		{finding.ProxyUnused, &volleyv1.Bill{Permits: 1}, "no request went through"},
 	} {
 		limits := []*volleyv1.LimitBill{{Limit: "llm", Bill: tt.bill}}
-		got := slices.Concat(Warnings(limits), BypassWarnings(hosts, limits), Hints(limits))
+		got := slices.Concat(Warnings(limits), BypassWarnings(hosts, limits))
 		line := finding.Sentence(findingtest.WantKind(t, tt.kind, got...))
 		if len(got) != 1 || !strings.Contains(line, tt.want) || strings.Contains(line, "%!") {
 			t.Errorf("%v: got %v, want one finding with %q", tt.bill, got, tt.want)
 		}
 		// Rules fail a job for these, so old journals would replay to another state if one became a hint.
-		if tt.kind.Severity == finding.Info && len(Hints(limits)) == 0 {
+		if tt.kind.Severity == finding.Info {
 			t.Errorf("%s is a hint", tt.kind.Name)
 		}
 	}

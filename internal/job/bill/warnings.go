@@ -84,14 +84,3 @@ func BypassWarnings(hosts []*volleyv1.ProxiedHost, limits []*volleyv1.LimitBill)
 	}
 	return found
 }
-
-// Hints returns a finding for each limit that could have kept answers.
-func Hints(limits []*volleyv1.LimitBill) (found []*volleyv1.Finding) {
-	for _, l := range limits {
-		if n := l.GetBill().GetKeepable(); n > 0 {
-			text := render.Plural(n, "answer") + " would be paid for again after an edit or a failure"
-			found = append(found, finding.AnswersWorthKeeping.New(l.GetLimit(), text, "count", fmt.Sprint(n)))
-		}
-	}
-	return found
-}
