@@ -22,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/cmd/internal/renewal"
 	"github.com/volley-batch/volley/cmd/internal/submit"
 	"github.com/volley-batch/volley/cmd/internal/tasklog"
+	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/spelling"
@@ -518,6 +519,7 @@ func (r *runner) printPlanLine(line string, plan *launch.Plan, forecast launch.F
 	if line != "" {
 		fmt.Fprintln(r.messages, line)
 	}
+	printUnheededDirectives(r.messages, r.job.Loaded)
 	printForecast(r.messages, forecast, r.job.Spec.GetBudget())
 	for i, f := range plan.Warnings {
 		printWarnings(r.app, r.messages, f)
@@ -591,6 +593,16 @@ func (r *runner) printPlan(ctx context.Context, plan *launch.Plan) error {
 // listsDetails reports whether the plan is followed by the job's files and the like, most of which a script has not named.
 func (r *runner) listsDetails() bool { return r.options.from.DryRun && r.script == nil }
 
+// printUnheededDirectives names what the batch scripts of a job or its steps ask for and do not get.
+func printUnheededDirectives(w io.Writer, l *jobfile.Loaded) {
+	if len(l.UnheededDirectives) > 0 {
+		fmt.Fprintf(w, "directives of %s without effect here: %s\n", l.Spec.GetName(), render.Clean(strings.Join(l.UnheededDirectives, ", ")))
+	}
+	for _, step := range l.Steps {
+		printUnheededDirectives(w, step)
+	}
+}
+
 // printEnvironment says what nodes would build. env may be nil.
 func printEnvironment(w io.Writer, env *volleyv1.Environment) {
 	if env == nil {
@@ -601,6 +613,9 @@ func printEnvironment(w io.Writer, env *volleyv1.Environment) {
 		who = "each node"
 	}
 	fmt.Fprintf(w, "%s builds the environment of %s\n", who, render.Clean(env.GetSource()))
+	if recipe := env.GetRecipe(); recipe.GetPlatform() != "" && len(recipe.GetPackages().GetConda()) > 0 {
+		fmt.Fprintln(w, "one without conda installs only its Python packages, from pip's index")
+	}
 }
 
 // printFlowPlan says how much is done, and for a dry run what becomes of each step and which files it gets.

@@ -3,6 +3,7 @@
 package submit
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -22,7 +23,16 @@ func addScriptToPool(pool *volleyv1.Pool, j *jobfile.Loaded) {
 		return
 	}
 	slurm, isOwn := pool.GetProvider().GetSlurm(), j.Spec.GetSbatch().GetOwnAllocation()
-	if slurm == nil || len(j.SbatchOptions) == 0 && !isOwn {
+	if slurm == nil {
+		return
+	}
+	hasMaximum := pool.Scaling != nil && pool.Scaling.MaxMachines != nil
+	if j.SbatchMachines > 0 && !hasMaximum {
+		pool.Scaling = cmp.Or(pool.GetScaling(), &volleyv1.Scaling{})
+		pool.Scaling.MaxMachines = new(j.SbatchMachines)
+		pool.Name += "-array"
+	}
+	if len(j.SbatchOptions) == 0 && !isOwn {
 		return
 	}
 	slurm.Options, slurm.OneWorker = slices.Concat(j.SbatchOptions, slurm.Options), isOwn

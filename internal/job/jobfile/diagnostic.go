@@ -116,6 +116,8 @@ type report struct {
 	warnings []*volleyv1.Finding
 	// late decides which braces are errors.
 	late *lateNames
+	// unheeded is Loaded.UnheededDirectives.
+	unheeded []string
 }
 
 func (r *report) add(d Diagnostic) { r.errors = append(r.errors, d) }

@@ -21,7 +21,6 @@ import (
 	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/job/project"
 	"github.com/volley-batch/volley/internal/job/pyenv"
-	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -137,11 +136,6 @@ func addEnvironment(ctx context.Context, pi *programInputs, root *node, texts []
 	} else if err != nil { // nodes may not need it
 		env.Problem, env.Sources, env.Tools = strings.ToValidUTF8(err.Error(), "?"), nil, nil
 		env.Recipe = &volleyv1.EnvironmentRecipe{Python: env.Recipe.Python, Platform: env.Recipe.Platform, ProvidesUv: env.Recipe.ProvidesUv}
-	}
-	needsConda := pyenv.IsRecipeFile(chosen) && len(env.GetRecipe().GetPackages().GetConda()) > 0
-	if needsConda && !f.o.Remote && pyenv.FindConda(f.variables) == "" {
-		pi.report.warn(key.location(), finding.CondaMissing.New(key.text,
-			"this machine has no conda, so only Python packages are installed, from pip's index, and the result may differ"))
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.describer.TaskVariables)) {
 		if env.Chosen && !slices.ContainsFunc(pi.spec.Env, func(v *volleyv1.EnvVar) bool { return v.GetName() == name }) {

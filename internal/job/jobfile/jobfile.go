@@ -138,6 +138,10 @@ type Loaded struct {
 	Spec *volleyv1.JobSpec
 	// SbatchOptions are the #SBATCH lines of its script that a new pool of Slurm takes.
 	SbatchOptions []string
+	// SbatchMachines is the maximum of such a pool if it has none; 0: the default.
+	SbatchMachines uint32
+	// UnheededDirectives are the directives of its batch script that have no effect where it runs, for the plan.
+	UnheededDirectives []string
 	// ScriptPool, which has no name, takes the place of the Slurm pool of --on for a batch script. nil: that stays.
 	ScriptPool *volleyv1.Pool
 	// Definition is what to register. It is nil without Options.Register.

@@ -174,15 +174,16 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	checkDayKeys(l.report, spec, root)
 	bindSamples(l.report, spec, root)
 	var sbatchOptions []string
+	var sbatchMachines uint32
 	if onSlurm != nil {
-		sbatchOptions = onSlurm.completeSpec(ctx, inputs)
+		sbatchOptions, sbatchMachines = onSlurm.completeSpec(ctx, inputs)
 	}
 	scriptPool := planScriptOnSlurm(ctx, l)
 	if l.report.failed() {
 		return nil, l.report.error()
 	}
 	if l.o.Script == nil {
-		addSlurmVariables(l.report, spec, root, base, inputs)
+		addSlurmVariables(l.report, spec, base, inputs)
 	}
 	if l.o.Script == nil && l.o.singleCommand {
 		nameNewFormOfScript(l.report, spec, base)
@@ -218,6 +219,8 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	out.GetsShell = getsShell
 	out.Submit = l.doc.submit
 	out.SbatchOptions = sbatchOptions
+	out.SbatchMachines = sbatchMachines
+	out.UnheededDirectives = l.report.unheeded
 	out.ScriptPool = scriptPool
 	spec.FindsOpened = true
 	for _, it := range withLitter {

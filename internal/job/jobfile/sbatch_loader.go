@@ -5,13 +5,11 @@ package jobfile
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/job/sbatch"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
@@ -72,13 +70,9 @@ func newSbatchLoader(ctx context.Context, l *loader) *sbatchLoader {
 	if s.pool == nil {
 		return nil
 	}
-	if s.script == "" && key == nil {
-		s.warn(finding.SrunWithoutAllocation.New("", "srun will wait for an allocation of its own"))
-		return nil
-	}
 	var err error
 	if s.directives, err = sbatch.ParseDirectives(s.script); err != nil {
-		s.warn(finding.SbatchOptionIgnored.NewWithRemedy("", "the #SBATCH lines are ignored: "+err.Error(), ""))
+		s.report.unheeded = append(s.report.unheeded, "all #SBATCH lines ("+err.Error()+")")
 	}
 	texts := []string{command, s.script}
 	for _, word := range slices.Compact(slices.Sorted(slices.Values(shellWords(command + "\n" + s.script)))) {
@@ -124,8 +118,8 @@ func (s *sbatchLoader) implyWorkdir() {
 	root.entries, s.isWorkdirImplied = append(root.entries, entry{word("workdir"), word(dir)}), true
 }
 
-// completeSpec needs the loaded inputs. It returns Loaded.SbatchOptions.
-func (s *sbatchLoader) completeSpec(ctx context.Context, inputs []*inputItem) []string {
+// completeSpec needs the loaded inputs. It returns what a new pool takes from the script.
+func (s *sbatchLoader) completeSpec(ctx context.Context, inputs []*inputItem) (options []string, maxMachines uint32) {
 	spec := s.Spec
 	plan := sbatch.NewPlan(sbatch.Job{
 		Text: s.text, Directives: s.directives, Resources: spec.GetResources(), HasManyTasks: spec.GetSpace() != nil, IsMap: spec.GetSpace().GetMap() != nil,
@@ -145,8 +139,10 @@ func (s *sbatchLoader) completeSpec(ctx context.Context, inputs []*inputItem) []
 		s.addSubmitterEnv(ctx, inputs)
 	}
 	s.tellPlan(plan)
-	s.compareWithSbatch(plan)
-	return plan.PoolOptions
+	if s.script == "" { // only a script stands for an array of sbatch
+		return plan.PoolOptions, 0
+	}
+	return plan.PoolOptions, plan.MaxMachines
 }
 
 // listExported returns the NAME=VALUE of --export.
@@ -189,42 +185,8 @@ func (s *sbatchLoader) tellPlan(plan sbatch.Plan) {
 	if dir := s.directives["--chdir"]; dir != "" && pathFrom(s.dir, dir) != s.Spec.GetWorkdir() {
 		plan.Ignored = append(plan.Ignored, "--chdir")
 	}
-	if len(plan.Ignored) > 0 {
-		s.warn(finding.SbatchOptionIgnored.New(plan.Ignored[0], "these #SBATCH options have no effect: "+strings.Join(plan.Ignored, ", ")))
-	}
+	s.report.unheeded = append(s.report.unheeded, plan.Ignored...)
 	if plan.SharesJobID {
 		s.warn(finding.SlurmJobIDShared.New("", "tasks in one allocation have the same SLURM_JOB_ID"))
 	}
-}
-
-// compareWithSbatch says where the tasks of a script are worse off than the indexes of an array under sbatch.
-func (s *sbatchLoader) compareWithSbatch(plan sbatch.Plan) {
-	spec := s.Spec
-	if s.script == "" || s.size < 2 || spec.GetSpace().GetMap() != nil {
-		return
-	}
-	newForm := "`volley run " + s.nameScript() + " --on slurm`"
-	hasOwnAnswer := spec.GetCheckpoint() != nil || spec.GetEstimateMs() > 0
-	if !spec.GetSbatch().GetOwnAllocation() && !hasOwnAnswer {
-		s.warn(finding.SlurmAllocationShared.NewWithRemedy("", "tasks share allocations, so one may be stopped before its --time is over, and start again",
-			newForm+" gives each index of the script's --array its whole time"))
-	}
-	wanted := min(s.size, cmp.Or(spec.GetConcurrency(), s.size))
-	most := plan.TasksAtOnce * uint64(max(builtin.MaxMachines, s.pool.Scaling.GetMinMachines()))
-	isMaximumChosen := s.pool.Provider == nil || (s.pool.Scaling != nil && s.pool.Scaling.MaxMachines != nil)
-	if most > 0 && most < wanted && !isMaximumChosen {
-		needed := (wanted + plan.TasksAtOnce - 1) / plan.TasksAtOnce
-		s.warn(finding.SlurmArrayHeldBack.NewWithRemedy("", fmt.Sprintf("only %d of %d tasks run at once, since the pool has no --max", most, wanted),
-			fmt.Sprintf("give the pool --max %d, as in --on 'slurm --max %[1]d'; %s runs all indexes of the script's --array at once", needed, newForm)))
-	}
-}
-
-// nameScript returns the word of the command that is the script, for a hint.
-func (s *sbatchLoader) nameScript() string {
-	for _, word := range listStartedWords(s.Spec) {
-		if string(readPrefix(pathFrom(s.dir, word), maxScriptBytes)) == s.script {
-			return word
-		}
-	}
-	return "SCRIPT"
 }

@@ -290,9 +290,7 @@ func (s *scriptLoader) completeSpec(ctx context.Context, file *File) error {
 	}
 	s.o.scriptSecrets = secrets
 	spec.BatchScript.Options = batchscript.FormatOptions(s.options)
-	if names := s.listUnheeded(); len(names) > 0 {
-		report.warnings = append(report.warnings, finding.DirectiveWithoutEffect.New(names[0], "without effect here: "+strings.Join(names, ", ")))
-	}
+	report.unheeded = s.listUnheeded()
 	return nil
 }
 

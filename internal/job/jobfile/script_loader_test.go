@@ -77,6 +77,9 @@ func describeScriptJob(l *Loaded) string {
 	for _, w := range finding.ApplyRules(spec.GetWarningRules(), l.Warnings) {
 		words = append(words, "["+w.GetKind()+"]")
 	}
+	if len(l.UnheededDirectives) > 0 {
+		words = append(words, "[unheeded]")
+	}
 	return " " + strings.Join(append(words, spec.GetBatchScript().GetOptions()...), " ") + " "
 }
 
@@ -94,18 +97,18 @@ func TestLoadScript(t *testing.T) {
 		options          Options
 		want, unwanted   string
 	}{
-		{"defaults", "-J a/b.c", laptop, "name=a-b.c size=1 inPlace=true cpu=1 MiB=0 gpu=0 minutes=0 --job-name=a/b.c", "[directive-without-effect]"},
+		{"defaults", "-J a/b.c", laptop, "name=a-b.c size=1 inPlace=true cpu=1 MiB=0 gpu=0 minutes=0 --job-name=a/b.c", "[unheeded]"},
 		{"fits", "-c 4 --mem=8G -t 10", laptop, "cpu=4 MiB=8192 minutes=10", "[script-cut-to-fit]"},
 		{"CPUs are cut", "-c 16 -t 10", laptop, "cpu=4 minutes=0 --cpus-per-task=4 --time=10 [script-cut-to-fit]", ""},
 		{"memory is cut", "-c 2 --mem-per-cpu=32G -t 10", laptop, "cpu=2 MiB=8192 minutes=0 --mem=8192", "--mem-per-cpu=32G"},
 		{"ranks stay", "-n 8 -c 2", laptop, "cpu=4 --ntasks=8 --cpus-per-task=1", ""},
-		{"GPUs stay", "-N 2 --gres=gpu:a100:4", laptop, "nodes=0 cpu=2 gpu=8 model= [directive-without-effect]", ""},
+		{"GPUs stay", "-N 2 --gres=gpu:a100:4", laptop, "nodes=0 cpu=2 gpu=8 model= [unheeded]", ""},
 		{"override", "-c 16 -t 10", withOverride, "cpu=1 minutes=10 --cpus-per-task=1", "[script-cut-to-fit]"},
-		{"site", "-p gpu -A lab", laptop, "queue= [directive-without-effect]", ""},
+		{"site", "-p gpu -A lab", laptop, "queue= [unheeded]", ""},
 		{"hosts", "-N 2 --ntasks-per-node=2 -c 16 --gres=gpu:a100:2", hosts, "inPlace=false nodes=2 cpu=32 gpu=2 model=a100", "[script-cut-to-fit]"},
 		{"array of two nodes", "-N 2 -a 1-5:2", hosts, "nodes=2 size=3", "[parameter-unused]"},
-		{"queue", "-p big,gpu", cluster, "queue=gpu", "[directive-without-effect]"},
-		{"no such queue", "-p big", cluster, "queue= [directive-without-effect]", ""},
+		{"queue", "-p big,gpu", cluster, "queue=gpu", "[unheeded]"},
+		{"no such queue", "-p big", cluster, "queue= [unheeded]", ""},
 		{"array", "-a 5,10-30:10%2 --hold", laptop, "size=4 atOnce=2 held=true", ""},
 		{"a quoted token", `'--export=HF_TOKEN=x,ALL,HF_TOKEN="a,hf_abcdefgh"'`, laptop, "--export=ALL secret=HF_TOKEN", "hf_abcdefgh"},
 		{"a token is a secret", "--export=ALL,SEED=1,HF_TOKEN=hf_abcdefgh", laptop, "--export=ALL,SEED=1 secret=HF_TOKEN", "hf_abcdefgh"},

@@ -5,12 +5,10 @@ package jobfile
 import (
 	"cmp"
 	"context"
-	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/internal/job/batchscript"
 	"github.com/volley-batch/volley/internal/job/sbatch"
-	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -49,14 +47,9 @@ func fitScriptIntoPool(l *loader, options sbatch.Values, pool *SlurmPool) {
 	spec.Sbatch = plan.Sbatch
 	spec.Resources = plan.Resources
 	spec.EstimateMs = cmp.Or(spec.GetEstimateMs(), spec.GetTimeoutMs())
-	var unheeded []string
 	for _, name := range plan.Ignored {
 		if name != "--time" {
-			unheeded = append(unheeded, name)
+			l.report.unheeded = append(l.report.unheeded, name)
 		}
-	}
-	if len(unheeded) > 0 {
-		l.report.warn(nil, finding.SbatchOptionIgnored.NewWithRemedy(unheeded[0],
-			"the pool's own options hold in place of "+strings.Join(unheeded, ", "), "with `--on slurm`, the script gets allocations of its own"))
 	}
 }

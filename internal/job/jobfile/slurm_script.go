@@ -3,7 +3,6 @@
 package jobfile
 
 import (
-	"cmp"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -28,7 +27,7 @@ var (
 // addSlurmVariables sets JobSpec.slurm_env if the job runs a script for Slurm. Other jobs get none of Slurm's
 // variables: by those MPI, PyTorch Lightning and submitit decide how to start processes. base is the directory
 // that paths in the command are relative to.
-func addSlurmVariables(r *report, spec *volleyv1.JobSpec, root *node, base string, inputs []*inputItem) {
+func addSlurmVariables(r *report, spec *volleyv1.JobSpec, base string, inputs []*inputItem) {
 	script := findSlurmScript(spec, base)
 	if script == "" || spec.GetMultiNode() != nil {
 		return
@@ -49,13 +48,7 @@ func addSlurmVariables(r *report, spec *volleyv1.JobSpec, root *node, base strin
 		}
 	}
 	if directives["--array"] != "" && spec.GetSpace() == nil && !hasVariable(spec, "SLURM_ARRAY_TASK_ID") {
-		r.warn(programLocation(root), finding.SbatchOptionIgnored.NewWithRemedy("--array",
-			"the script has --array, but the job has one task", "`volley run SCRIPT` runs all indexes"))
-	}
-	if at := cmp.Or(root.get("command"), root.get("run")); at != nil && spec.GetSbatch() == nil && sbatch.SrunCall.MatchString(script) {
-		r.warn(at.location(), finding.SrunWithoutAllocation.NewWithRemedy("",
-			"the script calls srun, which does not work in a task",
-			"with `volley run SCRIPT` it does; or start the program without srun, and for several ranks write `multiNode: {nodes: 2, slurm: true}`"))
+		r.unheeded = append(r.unheeded, "--array")
 	}
 }
 
@@ -65,10 +58,7 @@ func nameNewFormOfScript(r *report, spec *volleyv1.JobSpec, base string) {
 	if len(words) > 1 && shellNameRE.MatchString(filepath.Base(words[0])) {
 		words = words[1:]
 	}
-	isNamedAlready := slices.ContainsFunc(r.warnings, func(f *volleyv1.Finding) bool {
-		return finding.SbatchOptionIgnored.Is(f) || finding.SrunWithoutAllocation.Is(f)
-	})
-	if len(words) == 0 || spec.GetSbatch() != nil || isNamedAlready {
+	if len(words) == 0 || spec.GetSbatch() != nil {
 		return
 	}
 	if batchscript.HasDirectives(string(readPrefix(pathFrom(base, words[0]), maxScriptBytes))) {

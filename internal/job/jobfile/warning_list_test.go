@@ -18,7 +18,6 @@ import (
 	"github.com/volley-batch/volley/internal/data/bundle"
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/data/table"
-	"github.com/volley-batch/volley/internal/job/pyenv"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -81,8 +80,6 @@ func TestKindsOfWarnings(t *testing.T) {
 		{kind: finding.RecordsRunOnce, job: "run: a $VOLLEY_DAY\nmap: {over: t.csv}" + daily, files: files{"t.csv": "id\n1\n"}},
 		{kind: finding.DoubtfulHolidays, job: "run: a\nschedule: {at: '02:00', calendar: h.csv}", files: files{"h.csv": "2070-01-10,holiday\n2070-01-11,workday\n"}},
 		{kind: finding.WorkdayStaysClosed, job: "run: a\nschedule: {at: '02:00', calendar: [h.csv, i.csv]}", files: files{"h.csv": "2070-01-10,holiday\n2070-01-11,workday\n", "i.csv": "2070-01-11\n"}},
-		{kind: finding.SbatchOptionIgnored, job: script, files: files{"a.sbatch": "#SBATCH -a 1-2\n"}},
-		{kind: finding.SrunWithoutAllocation, job: "run: srun a", o: onSlurm},
 		{kind: finding.SlurmJobIDShared, job: script + "array: 2", files: files{"a.sbatch": "#SBATCH -c 2\nsrun a $SLURM_JOB_ID\n"}, o: onSlurm},
 	} {
 		t.Run(tt.kind.Name, func(t *testing.T) {
@@ -210,16 +207,6 @@ func TestWarningOfTemporaryCredentials(t *testing.T) {
 	t.Setenv("AWS_CONFIG_FILE", filepath.Join(dir, "config"))
 	t.Setenv("AWS_ENDPOINT_URL", server.URL)
 	findingtest.WantKind(t, finding.CredentialsExpire, loadIn(t, dir, mapOver("t.txt")+"results: {to: s3://bucket/rows}", Options{}).Warnings...)
-}
-
-func TestWarningOfMissingConda(t *testing.T) {
-	t.Parallel()
-	dir := tree(t, files{"environment.json": `{"recipe": {"packages": {"conda": ["samtools"]}}}`, "requirements.txt": ""})
-	l := loadIn(t, dir, "run: a\nenvironment: environment.json", optionsWithShell("PATH="+dir))
-	hasConda := pyenv.FindConda(map[string]string{"PATH": dir}) != "" // in /opt
-	if finding.CondaMissing.IsIn(l.Warnings) == hasConda {
-		t.Errorf("conda: %t, warnings: %v", hasConda, l.Warnings)
-	}
 }
 
 func TestWarningOfCopiedOutsideFolder(t *testing.T) {

@@ -16,7 +16,8 @@
 // copied for a script: an index then starts in an allocation that has its --time left.
 //
 // Under [NewPlan], a script that reads SLURM_JOB_ID shares an allocation only in a map, or if the pool has room for
-// several tasks. Each task then gets a made-up id, unless it calls srun, which sees all GPUs of the allocation. A task
-// starts in the submitter's folder, unless its job has inputs, outputs, a checkpoint, a metric or a map, or writes
-// results.json. Jobs with an image or several nodes get none of this.
+// several tasks. Each task then gets a made-up id. One that calls srun needs the real id, and so shares only the
+// allocations of a pool that is not its own, where srun sees all GPUs. A task starts in the submitter's folder, unless
+// its job has inputs, outputs, a checkpoint, a metric or a map, or writes results.json. Jobs with an image or several
+// nodes get none of this.
 package sbatch

@@ -74,10 +74,11 @@ type Plan struct {
 	Resources *volleyv1.Resources
 	// PoolOptions go before the pool's own. Ignored names the options that have no effect.
 	PoolOptions, Ignored []string
-	// SharesJobID says that the script reads a job id that several of its tasks have.
+	// SharesJobID says that the script reads a job id that several of its tasks have. That is never so in its own pool.
 	SharesJobID bool
-	// TasksAtOnce is how many tasks fit into an allocation. 0: the pool sizes allocations for the tasks that wait.
-	TasksAtOnce uint64
+	// MaxMachines is for the script's own pool, if that has no maximum. 0: the default is enough, since the pool sizes
+	// allocations for the tasks that wait.
+	MaxMachines uint32
 }
 
 // NewPlan gives each task an allocation of its own where sharing one would show: in the ranks that srun starts,
@@ -88,7 +89,9 @@ func NewPlan(j Job) Plan {
 	hasRanks, readsJobID, callsSrun := asked.Nodes > 1 || asked.Ranks > 1, jobIDUse.MatchString(j.Text), SrunCall.MatchString(j.Text)
 	givenSize := given.Size()
 	packsTasks := j.IsMap || givenSize.CPUs > max(asked.CPUs, 1) || givenSize.Nodes > 1 || givenSize.WholeNodes
-	isOwn := j.OwnsPool && (hasRanks || !j.HasManyTasks || readsJobID && !packsTasks)
+	needsRealJobID := readsJobID && (callsSrun || !packsTasks) // srun cannot work with a made-up one
+	needsAllocation := hasRanks || !j.HasManyTasks || needsRealJobID
+	isOwn := j.OwnsPool && needsAllocation
 	sharesJobID := !isOwn && j.HasManyTasks && readsJobID
 	p := Plan{
 		Sbatch:      &volleyv1.Sbatch{OwnAllocation: isOwn, OwnJobIds: sharesJobID && !callsSrun, FailsAtTimeLimit: j.OwnsPool && !j.IsMap && defaults.HasAny("--time")},
@@ -110,7 +113,6 @@ func NewPlan(j Job) Plan {
 	taskCPUs := max(divideUp(r.CpuMilli, 1000), 1)
 	switch {
 	case !j.OwnsPool:
-		p.TasksAtOnce = countFitting(givenSize, r)
 		defaults.remove(slices.Concat(cpuOptions, gpuOptions, []string{"--ntasks", "--ntasks-per-node", "--exclusive"})...)
 		p.Ignored = append(p.Ignored, slices.Sorted(maps.Keys(defaults))...)
 		return p
@@ -124,29 +126,18 @@ func NewPlan(j Job) Plan {
 		defaults["--nodes"] = "1"
 	}
 	p.PoolOptions = defaults.args()
-	p.TasksAtOnce = countFitting(size, r)
-	if isOwn {
-		p.TasksAtOnce = 1
+	isArray := j.HasManyTasks && !j.IsMap
+	if isArray && (isOwn || holdsFixedTasks(size, r)) { // all indexes run at once, as under sbatch
+		p.MaxMachines = scriptMachines
 	}
 	return p
 }
 
-// countFitting returns Plan.TasksAtOnce for one node, which is what a pool's maximum counts.
-func countFitting(node Size, task *volleyv1.Resources) uint64 {
-	var counts []int64
-	if task.GetExclusive() {
-		counts = append(counts, 1)
-	}
-	if node.CPUs > 0 && !node.WholeNodes {
-		counts = append(counts, 1000*node.CPUs/cmp.Or(task.GetCpuMilli(), 1000))
-	}
-	if node.GPUs > 0 && task.GetGpu() > 0 {
-		counts = append(counts, node.GPUs/task.GetGpu())
-	}
-	if len(counts) == 0 {
-		return 0
-	}
-	return uint64(slices.Min(counts))
+// holdsFixedTasks reports whether the options decide how many tasks fit into an allocation.
+func holdsFixedTasks(node Size, task *volleyv1.Resources) bool {
+	isBoundByCPUs := node.CPUs > 0 && !node.WholeNodes
+	isBoundByGPUs := node.GPUs > 0 && task.GetGpu() > 0
+	return task.GetExclusive() || isBoundByCPUs || isBoundByGPUs
 }
 
 // givenValues returns what wins over a script: the options of a pool, and its flags as options.

@@ -32,7 +32,8 @@ func TestPlan(t *testing.T) {
 		{"-N 2 --ntasks-per-node=2 -c 3", "", nil, "6 0 [--cpus-per-task=3 --nodes=2 --ntasks-per-node=2] own"},
 		{"-c 1\nmkdir $SLURM_JOB_ID", "", nil, "1 0 [--cpus-per-task=1] own"},
 		{"-c 1\nmkdir $SLURM_JOB_ID", "-c 8", nil, "1 0 [] numbered"},
-		{"-c 1\nsrun mkdir $SLURM_JOBID", "-c 8", nil, "1 0 [] same-id"},
+		{"-c 1\nsrun mkdir $SLURM_JOBID", "-c 8", nil, "8 0 [] own"},
+		{"-c 1\nsrun mkdir $SLURM_JOBID", "", func(j *Job) { j.OwnsPool = false }, "1 0 [] same-id"},
 		{"-n 2 -p long", "", func(j *Job) { j.OwnsPool = false }, "2 0 [] ignores[--partition]"},
 	} {
 		j := Job{Text: "\ufeff#!/bin/bash\n#SBATCH " + tt.script, HasManyTasks: true, OwnsPool: true}
