@@ -12,7 +12,6 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/detached"
 	"github.com/volley-batch/volley/internal/job/builtin"
-	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -38,9 +37,6 @@ func deliverResults(ctx context.Context, a *app, s *session, jobs []*volleyv1.Jo
 	for _, job := range jobs {
 		d, jobErr := s.Job(ctx, client.Ref{ID: job.GetId()})
 		if builtin.IsRemotePool(detached.PoolOfJob(d.GetSpec())) {
-			if findRelocation(ctx, s, d.GetSpec()) == (detached.Relocation{}) {
-				warnOfMovedFolder(a, d)
-			}
 			jobErr = restoreOutputs(ctx, a, s, job, d.GetSpec())
 		} else {
 			others = append(others, job)
@@ -50,19 +46,10 @@ func deliverResults(ctx context.Context, a *app, s *session, jobs []*volleyv1.Jo
 	return others, err
 }
 
-// warnOfMovedFolder says where the files of a job go if its folder was renamed while the job ran.
-func warnOfMovedFolder(a *app, d *volleyv1.JobDetail) {
-	dir, id := d.GetSpec().GetSubmitDir(), d.GetJob().GetId()
-	if _, err := os.Stat(dir); dir != "" && errors.Is(err, os.ErrNotExist) {
-		a.showWarnings(finding.SubmitFolderMoved.New(dir,
-			fmt.Sprintf("job %s was submitted in %q, which has been moved or removed; outputs.to and results.to still lead there", id, dir), "job", id))
-	}
-}
-
-// findRelocation changes nothing unless another laptop has submitted the job.
-func findRelocation(ctx context.Context, s *session, spec *volleyv1.JobSpec) detached.Relocation {
+// findRelocation changes nothing unless another laptop has submitted the job, or its folder has been moved.
+func findRelocation(s *session, spec *volleyv1.JobSpec) detached.Relocation {
 	if !s.HasUsedHosts() {
 		return detached.Relocation{}
 	}
-	return detached.FindRelocation(ctx, s.Dir(), spec)
+	return detached.FindRelocation(s.Dir(), spec)
 }

@@ -146,7 +146,9 @@ func runEvents(ctx context.Context, a *app, args []string, req *volleyv1.ListEve
 	table := &render.EventTable{Style: a.outStyle()}
 	err := a.withSession(ctx, func(s *session) error {
 		if len(args) > 0 {
-			_, _ = resolveJob(ctx, s, a.err, args[0]) // for its warning: a job that was purged may still have events
+			if ref, err := resolveJob(ctx, s, a.err, args[0]); err == nil { // a job that was purged may still have events
+				req.JobId = ref.String()
+			}
 		}
 		if o.onlyNew {
 			if err := skipPastEvents(ctx, s, req); err != nil {

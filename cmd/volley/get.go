@@ -133,7 +133,7 @@ func runGet(ctx context.Context, a *app, s *session, args []string, o getOptions
 		}
 	}
 	job := selection.Job.GetJob()
-	selection.Relocate = findRelocation(ctx, s, selection.Job.GetSpec()).MoveOutput
+	selection.Relocate = findRelocation(s, selection.Job.GetSpec()).MoveOutput
 	selection.OnClash = clashWarner(a, selection.Job.GetSpec())
 	if o.where != "" {
 		selection.Where = func(rows download.Results) download.Results { return resultsWhere(a, selection.Job, rows, o.where) }

@@ -11,16 +11,14 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/text/finding"
-	"github.com/volley-batch/volley/internal/text/finding/terminal"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/render"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// resolveJob finds the job or task that an argument names, and says so if that is the name of another user's or
-// project's job.
+// resolveJob finds the job or task that an argument names, and says so if that is the name of another user's job.
+// A name means the job of the current folder before a newer one from elsewhere.
 func resolveJob(ctx context.Context, s *session, stderr io.Writer, name string) (client.Ref, error) {
 	ref, other, err := resolveWithOwner(ctx, s, name)
 	if client.Kind(err) == client.NotFound && slurmTaskRE.MatchString(name) {
@@ -29,7 +27,10 @@ func resolveJob(ctx context.Context, s *session, stderr io.Writer, name string) 
 	if other != nil {
 		fmt.Fprintln(stderr, render.Clean(why.NameOfOther(other)))
 	} else if err == nil {
-		warnOfOtherProject(ctx, s, stderr, state.JobOfReference(name), ref.ID)
+		jobName := state.JobOfReference(name)
+		if id := findJobOfFolder(ctx, s, jobName, ref.ID); id != "" {
+			return s.Resolve(ctx, id+strings.TrimPrefix(name, jobName))
+		}
 	}
 	return ref, explainMissingStep(ctx, s, name, err)
 }
@@ -40,40 +41,39 @@ var slurmTaskRE = lazyregexp.New(`^\d+_\d+$`)
 // maxNamesakes is how many jobs of a name are searched for one of the current folder. Each costs its spec.
 const maxNamesakes = 20
 
-// warnOfOtherProject tells if a name means a job from another folder, although the current one has an older job of
-// that name. Errors are left to the command's own calls.
-func warnOfOtherProject(ctx context.Context, s *session, stderr io.Writer, name, id string) {
+// findJobOfFolder returns the current folder's newest job of a name, if the job id, which is the newest of all, is from
+// another folder. Otherwise it returns "". Errors are left to the command's own calls.
+func findJobOfFolder(ctx context.Context, s *session, name, id string) string {
 	here, err := os.Getwd()
 	if err != nil || name == id {
-		return
+		return ""
 	}
-	var meant *volleyv1.JobDetail
+	var newest *volleyv1.JobDetail
 	searched := 0
 	for j, err := range s.List(ctx, &volleyv1.ListJobsRequest{Name: name, PageSize: maxNamesakes}) {
 		if err != nil || searched == maxNamesakes {
-			return
+			return ""
 		}
 		searched++
 		if j.GetId() == id {
 			continue
 		}
-		if meant == nil {
-			meant, err = s.Job(ctx, client.Ref{ID: id})
+		if newest == nil {
+			newest, err = s.Job(ctx, client.Ref{ID: id})
 			if err != nil {
-				return
+				return ""
 			}
-			meant.Spec = findRelocation(ctx, s, meant.GetSpec()).MoveSpec(meant.GetSpec())
-			if isFromFolder(meant, here) {
-				return
+			newest.Spec = findRelocation(s, newest.GetSpec()).MoveSpec(newest.GetSpec())
+			if isFromFolder(newest, here) {
+				return ""
 			}
 		}
 		other, err := s.Job(ctx, client.Ref{ID: j.GetId()})
-		if err == nil && j.GetUser() == meant.GetJob().GetUser() && isFromFolder(other, here) {
-			text := fmt.Sprintf("%s is job %s, from the folder %s; that of this folder is job %s", name, id, meant.GetSpec().GetSubmitDir(), j.GetId())
-			new(terminal.Printer).Print(stderr, render.Style{}, finding.JobOfOtherProject.New(name, text))
-			return
+		if err == nil && j.GetUser() == newest.GetJob().GetUser() && isFromFolder(other, here) {
+			return j.GetId()
 		}
 	}
+	return ""
 }
 
 // isFromFolder reports whether a job was submitted in a folder, or above or below it.

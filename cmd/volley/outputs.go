@@ -51,7 +51,7 @@ func restoreOutputs(ctx context.Context, a *app, s *session, job *volleyv1.Job, 
 		return nil
 	}
 	var copied download.Totals
-	selection := download.Selection{Job: &volleyv1.JobDetail{Job: job, Spec: spec}, Relocate: findRelocation(ctx, s, spec).MoveOutput, OnClash: clashWarner(a, spec)}
+	selection := download.Selection{Job: &volleyv1.JobDetail{Job: job, Spec: spec}, Relocate: findRelocation(s, spec).MoveOutput, OnClash: clashWarner(a, spec)}
 	results, err := selection.List(ctx, s.Client)
 	if err == nil {
 		copied, err = copyOutputs(ctx, a, s, job.GetId(), results)

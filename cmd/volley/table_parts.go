@@ -22,7 +22,7 @@ func isTableLeftToClient(job *volleyv1.Job) bool {
 
 // publishTable makes the table of an ended job from its rows or the parts that its tasks have written, and notes that in job.
 func publishTable(ctx context.Context, a *app, s *session, job *volleyv1.Job, spec *volleyv1.JobSpec) (err error) {
-	relocation := findRelocation(ctx, s, spec)
+	relocation := findRelocation(s, spec)
 	spec = relocation.MoveSpec(spec)
 	to := spec.GetResults().GetTo()
 	fmt.Fprintf(a.err, "fetching the table of job %s into %s\n", job.GetId(), render.Clean(to))
@@ -61,7 +61,7 @@ func publishAwaitedTables(ctx context.Context, a *app, s *session, jobs []*volle
 // restoreTable is `get --restore` for a job whose tasks write its table, or that leaves it to a client.
 func restoreTable(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) error {
 	job := d.GetJob()
-	to := findRelocation(ctx, s, d.GetSpec()).MoveSpec(d.GetSpec()).GetResults().GetTo()
+	to := findRelocation(s, d.GetSpec()).MoveSpec(d.GetSpec()).GetResults().GetTo()
 	switch {
 	case !client.Terminal(job.GetState()):
 		return refusedf("job %s has not ended: `volley wait %[1]s` writes its table then", job.GetId())

@@ -10,7 +10,6 @@ import (
 
 	"github.com/volley-batch/volley/internal/testing/hoststest"
 	"github.com/volley-batch/volley/internal/testing/waittest"
-	"github.com/volley-batch/volley/internal/text/finding"
 )
 
 // detachedJob has tasks that wait for ~/go, and note their end in ~/done.
@@ -104,8 +103,10 @@ func TestSubmitAndLeave(t *testing.T) {
 	if err := os.Rename(old, u.dir); err != nil {
 		t.Fatal(err)
 	}
-	if _, errs, code := u.run(nil, "wait", "2"); code != 0 || !strings.Contains(errs, finding.SubmitFolderMoved.Name) {
-		t.Errorf("wait in a renamed folder: exit %d\n%s", code, errs)
+	u.mustRun("wait", "2")
+	wantDeliveredFiles(u)
+	if _, err := os.Stat(old); err == nil {
+		t.Errorf("files were delivered to the old path %s", old)
 	}
 }
 

@@ -113,9 +113,15 @@ func TestRelocation(t *testing.T) {
 		{"/b/second", "s3://bucket/m", "s3://bucket/m", "s3://bucket/m"},
 	} {
 		spec.Outputs = &volleyv1.Outputs{To: c.to}
-		if got := FindRelocation(t.Context(), root+c.folder+"/.volley", spec).MoveOutput(c.destination); got != c.want {
+		if got := FindRelocation(root+c.folder+"/.volley", spec).MoveOutput(c.destination); got != c.want {
 			t.Errorf("%+v: got %s", c, got)
 		}
+	}
+	if err := os.Rename(root+"/a/first", root+"/a/renamed"); err != nil {
+		t.Fatal(err)
+	}
+	if got := FindRelocation(root+"/a/renamed/.volley", spec).MoveOutput(root + "/a/first/jobs/m"); got != root+"/a/renamed/jobs/m" {
+		t.Errorf("in the renamed folder: got %s", got)
 	}
 }
 

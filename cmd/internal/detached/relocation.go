@@ -3,7 +3,7 @@
 package detached
 
 import (
-	"context"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -13,8 +13,8 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Relocation leads the files of a job that another laptop has submitted into this laptop's copy of the project. The
-// zero value changes nothing.
+// Relocation leads the files of a job into this folder, if another laptop has submitted it, or the folder has been moved
+// since. The zero value changes nothing.
 type Relocation struct {
 	// from and to are the folders that have the state directory, there and here.
 	from, to string
@@ -22,18 +22,24 @@ type Relocation struct {
 	hasRelativeOutputs bool
 }
 
-// FindRelocation returns the zero value for a job of this very folder, also if that has been renamed.
-func FindRelocation(ctx context.Context, stateDir string, spec *volleyv1.JobSpec) Relocation {
+// FindRelocation returns the zero value for a job whose path still leads to this folder.
+func FindRelocation(stateDir string, spec *volleyv1.JobSpec) Relocation {
 	there := spec.GetSubmitDir()
 	here := provenance.SubmitDirBeside(spec, stateDir)
 	if here == "" || here == there || strings.HasPrefix(filepath.Base(stateDir), asidePrefix) {
 		return Relocation{}
 	}
-	if shareMark(spec.GetProvenance().GetFolder(), readMarks(ctx, here).GetFolder()) {
+	if isSameFolder(here, there) {
 		return Relocation{}
 	}
 	up, _ := filepath.Rel(here, filepath.Dir(stateDir)) // both are absolute
 	return Relocation{from: filepath.Join(there, up), to: filepath.Dir(stateDir), hasRelativeOutputs: strings.HasPrefix(spec.GetOutputs().GetTo(), "../")}
+}
+
+func isSameFolder(a, b string) bool {
+	first, firstErr := os.Stat(a)
+	second, secondErr := os.Stat(b)
+	return firstErr == nil && secondErr == nil && os.SameFile(first, second)
 }
 
 func (r Relocation) movePath(path string, mayBeOutside bool) string {
