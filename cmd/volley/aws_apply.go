@@ -137,7 +137,11 @@ func (o *awsApplyOptions) run(ctx context.Context, a *app, args []string) (err e
 	}
 	err = cmp.Or(err, printStackReport(a, report))
 	if err == nil && slices.ContainsFunc(report.Changes, func(c awsstack.Change) bool { return c.Noun == "schedule" && c.Effect != "" }) {
-		return warnIfSchedulesHeld(ctx, a, s)
+		hold, err := describeScheduleHold(ctx, s)
+		if hold != "" {
+			fmt.Fprintln(a.err, hold)
+		}
+		return err
 	}
 	return err
 }

@@ -87,7 +87,7 @@ func newNotifyRmCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:               "rm NAME...",
 		Short:             "Delete receivers",
-		Long:              "Delete receivers, and the messages that wait for them.",
+		Long:              "Delete receivers, and the messages that wait for them. One that a schedule names is refused.",
 		Args:              cobra.MinimumNArgs(1),
 		ValidArgsFunction: remoteCompleter(a, 0, offerReceivers),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -95,7 +95,6 @@ func newNotifyRmCommand(a *app) *cobra.Command {
 				if err := s.DeleteReceiver(cmd.Context(), name); err != nil {
 					return "", err
 				}
-				warnOfSchedulesNaming(cmd.Context(), a, s, name)
 				return "receiver " + name + " is deleted", nil
 			})
 		},

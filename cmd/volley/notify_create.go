@@ -13,8 +13,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/volley-batch/volley/internal/job/notifykind"
-	"github.com/volley-batch/volley/internal/text/finding"
-	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -47,9 +45,6 @@ reads files with secrets at each try, and stores only their paths.`,
 	return c
 }
 
-// teamsURLPattern matches the hosts of Teams. Other workflows are there too, which may well want a CloudEvent.
-var teamsURLPattern = lazyregexp.New(`(?i)^https://[^/]+\.(logic\.azure|powerplatform|webhook\.office)\.com[:/]`)
-
 func putReceiver(ctx context.Context, a *app, s *session, r *volleyv1.Receiver) error {
 	replaced, err := s.PutReceiver(ctx, r)
 	if err != nil {
@@ -60,7 +55,6 @@ func putReceiver(ctx context.Context, a *app, s *session, r *volleyv1.Receiver) 
 		verb = "replaced"
 	}
 	a.printf("receiver %s is %s; try it with `volley notify test %[1]s`\n", r.GetName(), verb)
-	a.showWarnings(checkTeamsWebhook(r))
 	if len(r.GetOn()) == 0 && r.GetChannel().GetFormat() != "aws" {
 		a.printf("it gets messages about jobs with `notify: %s`; with --on, about all jobs\n", r.GetName())
 	}
@@ -166,11 +160,4 @@ func resolveSecretPath(f *pflag.FlagSet, flag string) error {
 		return err
 	}
 	return f.Set(flag, absolute)
-}
-
-func checkTeamsWebhook(r *volleyv1.Receiver) *volleyv1.Finding {
-	if !teamsURLPattern.MatchString(r.GetChannel().GetWebhook().GetUrl()) {
-		return nil
-	}
-	return finding.TeamsNeedsCards.New(r.GetName(), "a workflow of Teams accepts these messages, but shows only cards")
 }

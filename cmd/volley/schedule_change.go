@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -12,7 +13,6 @@ import (
 
 	"github.com/volley-batch/volley/cmd/internal/folder"
 	"github.com/volley-batch/volley/cmd/internal/submit"
-	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -67,6 +67,10 @@ func createSchedules(ctx context.Context, a *app, from *jobSource, files []strin
 		return err
 	}
 	defer s.CloseWithError(&err)
+	hold, err := describeScheduleHold(ctx, s)
+	if err != nil {
+		return err
+	}
 	submitter := newLauncher(a).NewSubmitter(s)
 	for _, j := range jobs {
 		if err := newLauncher(a).PrepareJob(ctx, submitter, j); err != nil {
@@ -88,21 +92,20 @@ func createSchedules(ctx context.Context, a *app, from *jobSource, files []strin
 				verb += "; the old one was from another folder, " + render.Clean(dir)
 			}
 		}
-		fmt.Fprintf(a.out, "schedule %s %s\n%s", j.Spec.GetName(), verb, scheduleFacts(r.GetStatus(), a.outStyle()))
-		warnOfSecondRunOfDay(a, old, r.GetStatus())
+		fmt.Fprintf(a.out, "schedule %s %s\n%s", j.Spec.GetName(), verb, scheduleFacts(r.GetStatus(), hold, a.outStyle()))
 	}
-	return warnIfSchedulesHeld(ctx, a, s)
+	return nil
 }
 
-func warnIfSchedulesHeld(ctx context.Context, a *app, s *session) error {
+// describeScheduleHold says what all schedules of a session wait for, or returns "".
+func describeScheduleHold(ctx context.Context, s *session) (string, error) {
 	if !s.IsLocal() {
-		return nil
+		return "", nil
 	}
-	isHeld, err := s.HoldsSchedules(ctx)
-	if isHeld {
-		a.showWarnings(finding.SchedulesNotServed.New(s.Dir(), "nothing fires until `volley dev` runs in this directory"))
+	if isHeld, err := s.HoldsSchedules(ctx); !isHeld {
+		return "", err
 	}
-	return err
+	return "nothing fires until `volley dev` runs in this directory", nil
 }
 
 // changeSchedulesCommand makes c change each schedule that it names, and print what change says of it.
@@ -201,7 +204,7 @@ secrets that the schedule has now. Steps that have succeeded do not run again.`,
 		}
 		earlier := listEarlierRuns(ctx, s, schedule, req)
 		runs, err = runSchedule(ctx, a, s, req)
-		warnOfRepeatedRuns(a, schedule, earlier, runs)
+		addRepeatedJobs(earlier, runs)
 		return runs, err
 	})
 }
@@ -220,7 +223,13 @@ func runSchedule(ctx context.Context, a *app, s *session, req *volleyv1.RunSched
 			run.Outcome = volleyv1.RunOutcome_RUN_OUTCOME_SKIPPED
 		}
 	case slices.ContainsFunc(runs, func(run *volleyv1.ScheduleRun) bool { return run.GetJob() == 0 }):
-		err = warnIfSchedulesHeld(ctx, a, s)
+		hold, err := describeScheduleHold(ctx, s)
+		for _, run := range runs {
+			if run.GetJob() == 0 {
+				run.Reason = cmp.Or(run.GetReason(), hold)
+			}
+		}
+		return runs, err
 	case s.LacksWorker():
 		fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %d` runs it\n", s.Dir(), runs[0].GetJob())
 	}

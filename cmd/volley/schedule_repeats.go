@@ -7,12 +7,9 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"slices"
-	"time"
+	"strings"
 
-	"github.com/volley-batch/volley/internal/job/calendar"
-	"github.com/volley-batch/volley/internal/text/finding"
-	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -22,7 +19,7 @@ func listEarlierRuns(ctx context.Context, s *session, schedule *volleyv1.Schedul
 	if from == "" {
 		return schedule.GetHistory()
 	}
-	// Without an answer, only a warning is lost.
+	// Without an answer, only a reason is lost.
 	list, _ := s.ScheduleRuns(ctx, &volleyv1.ListScheduleRunsRequest{Name: req.GetName(), From: from, Until: until, Limit: math.MaxUint32})
 	for _, detail := range list.GetRuns() {
 		runs = append(runs, detail.GetRun())
@@ -30,36 +27,11 @@ func listEarlierRuns(ctx context.Context, s *session, schedule *volleyv1.Schedul
 	return runs
 }
 
-// warnOfRepeatedRuns tells of new runs whose work an earlier run has begun, or the next firing will repeat.
-func warnOfRepeatedRuns(a *app, schedule *volleyv1.ScheduleStatus, earlier, runs []*volleyv1.ScheduleRun) {
-	var days []string
+// addRepeatedJobs names, in the reason of each new run, the job whose work it begins anew.
+func addRepeatedJobs(earlier, runs []*volleyv1.ScheduleRun) {
 	for _, run := range runs {
-		due := cmp.Or(run.GetStandsFor(), run.GetTime())
-		if slices.ContainsFunc(earlier, func(other *volleyv1.ScheduleRun) bool {
-			return other.GetJob() != 0 && other.GetDay() == run.GetDay() && cmp.Or(other.GetStandsFor(), other.GetTime()) == due
-		}) {
-			days = append(days, run.GetDay())
+		if job := state.FindRun(&volleyv1.ScheduleStatus{History: earlier}, run).GetJob(); job != 0 {
+			run.Reason = strings.TrimSuffix(fmt.Sprintf("repeats job %d; %s", job, run.GetReason()), "; ")
 		}
-		if due == schedule.GetNextTime() {
-			a.showWarnings(finding.DayRunsTwice.New(run.GetDay(), fmt.Sprintf("the schedule runs for %s again at %s, unless you pause it", run.GetDay(), scheduleTime(schedule, due))))
-		}
-	}
-	if len(days) > 0 {
-		names := render.FirstNames(slices.Compact(days))
-		a.showWarnings(finding.DayRunsTwice.NewWithRemedy(names, "the schedule has run for "+names+" before, and starts anew", "--failed continues only what has failed"))
-	}
-}
-
-// warnOfSecondRunOfDay tells that a daily schedule was moved to a later time of a day that has had its run.
-func warnOfSecondRunOfDay(a *app, old, now *volleyv1.ScheduleStatus) {
-	timetable, err := calendar.Compile(now.GetSchedule().GetTimetable())
-	if err != nil || now.GetNextTime() == 0 || now.GetNextTime() == old.GetNextTime() {
-		return
-	}
-	next, err := timetable.Next(time.UnixMilli(now.GetNextTime() - 1))
-	hasRun := slices.ContainsFunc(now.GetHistory(), func(run *volleyv1.ScheduleRun) bool { return run.GetJob() != 0 && run.GetDay() == next.Day.String() })
-	if err == nil && hasRun && !timetable.HasSeveralRunsOn(next.Day) {
-		a.showWarnings(finding.DayRunsTwice.NewWithRemedy(next.Day.String(), fmt.Sprintf("%s has had its run, and runs again at %s", next.Day, scheduleTime(now, now.GetNextTime())),
-			"to prevent that, pause the schedule until that time has passed"))
 	}
 }

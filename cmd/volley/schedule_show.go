@@ -32,17 +32,26 @@ func newScheduleLsCommand(a *app) *cobra.Command {
 		Long:  "List the schedules of all users with their next and last run. A FAILING one could not\nsubmit its last job, or does not know its next time.",
 		Args:  cobra.NoArgs,
 	}
-	return listCommand(a, c, "schedules", scheduleListing, func(ctx context.Context, s *session, _ []string) ([]*volleyv1.ScheduleStatus, error) {
+	var hold string
+	listing := func(now time.Time) render.Listing[*volleyv1.ScheduleStatus] { return scheduleListing(now, hold) }
+	return listCommand(a, c, "schedules", listing, func(ctx context.Context, s *session, _ []string) ([]*volleyv1.ScheduleStatus, error) {
 		list, err := s.Schedules(ctx)
 		if err == nil && len(list) > 0 {
-			err = warnIfSchedulesHeld(ctx, a, s)
+			hold, err = describeScheduleHold(ctx, s)
 		}
 		return list, err
 	})
 }
 
-func scheduleListing(now time.Time) render.Listing[*volleyv1.ScheduleStatus] {
+func scheduleListing(now time.Time, hold string) render.Listing[*volleyv1.ScheduleStatus] {
 	type row = *volleyv1.ScheduleStatus
+	reason := func(s row) string {
+		own := cmp.Or(s.GetTimetableError(), render.LastScheduleRun(s).GetReason())
+		if s.GetSchedule().GetPaused() {
+			return own
+		}
+		return cmp.Or(own, hold)
+	}
 	return render.Listing[row]{
 		Name: render.FullScheduleName,
 		Columns: []render.Column[row]{
@@ -54,7 +63,7 @@ func scheduleListing(now time.Time) render.Listing[*volleyv1.ScheduleStatus] {
 			{Name: "JOB", Sparse: true, Cell: func(s row) string { return numberUnlessZero(render.LastScheduleRun(s).GetJob()) }},
 			{Name: "OUTCOME", Sparse: true, Cell: func(s row) string { return scheduleRunOutcome(render.LastScheduleRun(s)) }},
 			{Name: "QUEUED", Sparse: true, Right: true, Cell: func(s row) string { return numberUnlessZero(uint64(s.GetQueuedCount())) }},
-			{Name: "REASON", Sparse: true, Cell: func(s row) string { return cmp.Or(s.GetTimetableError(), render.LastScheduleRun(s).GetReason()) }},
+			{Name: "REASON", Sparse: true, Cell: reason},
 		},
 	}
 }
@@ -97,6 +106,7 @@ func newScheduleShowCommand(a *app) *cobra.Command {
 		ValidArgsFunction: remoteCompleter(a, 1, offerSchedules),
 	}
 	var recent *volleyv1.ListScheduleRunsResponse
+	var hold string
 	ask := func(ctx context.Context, s *session, args []string) (*volleyv1.ScheduleStatus, error) {
 		found, err := s.Schedule(ctx, args[0])
 		if err != nil {
@@ -106,11 +116,11 @@ func newScheduleShowCommand(a *app) *cobra.Command {
 		_ = s.AddWarningsToRuns(ctx, recent.GetRuns())                                                                // as above
 		completeCauses(ctx, s, latestCauses(recent.GetRuns())...)
 		a.takeWarnings("", checkCalendar(found.GetSchedule())) // for JSON; the table has them among its facts
-		warnOfMissingReceivers(ctx, a, s, found)
-		return found, warnIfSchedulesHeld(ctx, a, s)
+		hold, err = describeScheduleHold(ctx, s)
+		return found, err
 	}
 	return showCommand(a, c, "table, json or yaml", ask, func(s *volleyv1.ScheduleStatus, _ render.Format) error {
-		f, schedule := scheduleFacts(s, a.outStyle()), s.GetSchedule()
+		f, schedule := scheduleFacts(s, hold, a.outStyle()), s.GetSchedule()
 		addDescriptionFacts(f, schedule.GetSpec())
 		f.add("command", "%s", commandLine(schedule.GetSpec()))
 		f.add("folder", "%s", render.Clean(schedule.GetSpec().GetSubmitDir()))
@@ -173,10 +183,11 @@ func addWarningsToHistory(s *volleyv1.ScheduleStatus, details []*volleyv1.Schedu
 	}
 }
 
-// scheduleFacts says when a schedule fires next, and with which files and records.
-func scheduleFacts(s *volleyv1.ScheduleStatus, style render.Style) *facts {
+// scheduleFacts says when a schedule fires next, and with which files and records. hold is from describeScheduleHold.
+func scheduleFacts(s *volleyv1.ScheduleStatus, hold string, style render.Style) *facts {
 	f, spec := &facts{style: style}, s.GetSchedule().GetSpec()
 	addNextRunFacts(f, s)
+	f.add("held", "%s", hold)
 	f.add("cannot fire", "%s", render.Clean(s.GetTimetableError()))
 	if runs := s.GetQueued(); len(runs) > 0 {
 		f.add("queued", "%s, from %s to %s", render.Plural(len(runs), "run"), runs[0].GetDay(), runs[len(runs)-1].GetDay())
@@ -321,4 +332,16 @@ func checkCalendar(schedule *volleyv1.Schedule) []*volleyv1.Finding {
 	}
 	warning, _ := timetable.Check(time.Now())
 	return finding.ApplyRules(schedule.GetSpec().GetWarningRules(), finding.Append(nil, warning))
+}
+
+// receiversOfSchedule returns those that its job or one of its steps names, sorted.
+func receiversOfSchedule(s *volleyv1.ScheduleStatus) (names []string) {
+	spec := s.GetSchedule().GetSpec()
+	for _, step := range slices.Concat([]*volleyv1.FlowStep{{Spec: spec}}, spec.GetFlow().GetSteps()) {
+		for _, ask := range step.GetSpec().GetNotify() {
+			names = append(names, ask.GetTo())
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }

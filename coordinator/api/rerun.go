@@ -18,7 +18,6 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/job/flow"
 	"github.com/volley-batch/volley/internal/job/overrides"
-	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -192,10 +191,6 @@ func journalRerun(ctx context.Context, eng Engine, job uint64, out *volleyv1.Rer
 		After: func(st *state.State, result state.Result) {
 			j := st.Job(op.Rerun.GetJob())
 			out.JobId, out.Children, out.Notes = j.IDString(), result.Count, describeRerun(st, job, j)
-			out.Warnings = warnOfRerun(j)
-			for _, f := range out.GetWarnings() {
-				out.Notes = append(out.Notes, finding.LabelledSentence(f))
-			}
 		},
 	}}})
 	return request.ToStatus(outcomes[0].Err)
@@ -214,15 +209,6 @@ func describeRerun(st *state.State, named uint64, j *state.Job) (notes []string)
 		notes = append(notes, fmt.Sprintf("job %d keeps its own code and secrets; `volley rerun %[1]d --newest` takes those that schedule %s has now", j.ID, key.Name))
 	}
 	return appendHoldNote(notes, st, j)
-}
-
-// warnOfRerun returns RerunJobResponse.warnings for a job that has just been run again.
-func warnOfRerun(j *state.Job) []*volleyv1.Finding {
-	if j.Spec.GetFiring() == nil || !j.Terminal() || !j.FailedByDependency(nil) {
-		return nil
-	}
-	f := finding.DependencyStillFailed.New(j.IDString(), fmt.Sprintf("job %d has failed again at once, because of a job that it depends on", j.ID))
-	return finding.ApplyRules(j.Spec.GetWarningRules(), []*volleyv1.Finding{f})
 }
 
 func appendHoldNote(notes []string, st *state.State, j *state.Job) []string {

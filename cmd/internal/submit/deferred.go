@@ -84,8 +84,7 @@ func Complete(ctx context.Context, c *client.Client, id string) error {
 	// Only the commands of a .volley directory set base_env, and its workers are on their machine.
 	if spec.GetDeferred().GetRecords() != nil && len(spec.GetBaseEnv()) == 0 {
 		if why := jobfile.WhyKeepRecords(ctx, spec); why != "" {
-			jobfile.KeepRecords(ctx, spec)
-			addLateWarnings(j, finding.RecordsFromSubmit.New(m.GetOver(), "the records are those of the submit: "+why))
+			addLateWarnings(j, finding.Append(nil, jobfile.KeepRecords(ctx, spec, why))...)
 		}
 	}
 	wasSent := jobfile.SendsFiles(m) || m.GetData().GetBundle() != nil

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 	"uuid"
@@ -22,6 +23,7 @@ import (
 	"github.com/volley-batch/volley/internal/cluster/pki"
 	"github.com/volley-batch/volley/internal/job/notifykind"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/render"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -89,8 +91,31 @@ func (s Service) DeleteReceiver(ctx context.Context, req *volleyv1.DeleteReceive
 	if _, err := s.findReceiver(ctx, req.GetName()); err != nil {
 		return nil, err
 	}
+	var schedules []string
+	if err := s.cfg.Engine.View(ctx, func(st *state.State) { schedules = listSchedulesNaming(st, req.GetName()) }); err != nil {
+		return nil, request.ToStatus(err)
+	}
+	if len(schedules) > 0 {
+		return nil, status.Errorf(codes.FailedPrecondition, "receiver %s gets the messages of %s (%s): take it out of their `notify`, or remove them first",
+			req.GetName(), render.Plural(len(schedules), "schedule"), render.FirstNames(schedules))
+	}
 	_, err := s.cfg.Engine.Do(ctx, outboxCommand(req.GetName(), &journalv1.OutboxChange{Change: &journalv1.OutboxChange_Delete{Delete: true}}).Entry)
 	return &volleyv1.DeleteReceiverResponse{}, request.ToStatus(err)
+}
+
+// listSchedulesNaming returns the sorted names of the schedules whose job or steps send messages to a receiver.
+func listSchedulesNaming(st *state.State, receiver string) (names []string) {
+	for _, s := range st.Schedules().All() {
+		for _, part := range state.SpecAndSteps(s.GetSchedule().GetSpec()) {
+			for _, ask := range part.GetNotify() {
+				if ask.GetTo() == receiver {
+					names = append(names, render.FullScheduleName(s))
+				}
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // ListReceivers implements NotifyService.

@@ -129,12 +129,14 @@ func producerOf(st *state.State, j *state.Job, i uint64) (producer state.TaskRef
 }
 
 // dependencyWarnings names the dependencies of a new job that are of another project, and those, direct or not,
-// that were computed before a job on which they depend was run again.
+// that were computed before a job on which they depend was run again. A job that is named by its id is taken as it is.
 func dependencyWarnings(st *state.State, who request.Caller, now *reuse.Job) (warnings []*volleyv1.Finding) {
 	var open []uint64
 	for _, d := range now.Dependencies {
-		open = append(open, d.ID)
 		isNamed := slices.ContainsFunc(now.Spec.GetDependsOn(), func(named *volleyv1.Dependency) bool { return named.GetJobId() == d.Spec.GetName() })
+		if isNamed {
+			open = append(open, d.ID)
+		}
 		isComparable := isNamed && now.Spec.GetProvenance() != nil && who.Owns(st.Job(d.ID))
 		if isComparable && !request.HomesOf(st, who).ShareProject(d.Spec, now.Spec) {
 			text := fmt.Sprintf("%s is job %d, from the folder %s", d.Spec.GetName(), d.ID, d.Spec.GetSubmitDir())
@@ -151,6 +153,7 @@ func dependencyWarnings(st *state.State, who request.Caller, now *reuse.Job) (wa
 		had := factsOf(st, j)
 		for _, d := range newJobFacts(st, who, &volleyv1.JobSpec{
 			DependsOn: j.Spec.GetDependsOn(), SubmitDir: j.Spec.GetSubmitDir(), Provenance: &volleyv1.Provenance{Project: j.Spec.GetProvenance().GetProject()},
+			Firing: request.FiringOf(st, j.Spec), // the runs of later days do not outdate it
 		}).Dependencies {
 			if d.Spec.GetName() == j.Name() && j.Spec.GetSpace().GetSweep() != nil { // a search that starts with its own best points
 				continue

@@ -30,8 +30,8 @@ type runMatcher struct {
 
 // newRunMatcher returns nil unless spec has a day, and named is a job of a schedule's name and project that has one.
 func newRunMatcher(st *state.State, named *state.Job, spec *volleyv1.JobSpec) *runMatcher {
-	s, own := findScheduleOfName(st, named.User, named.Name()), firingOf(st, spec)
-	if s == nil || own.GetDay() == "" || firingOf(st, named.Spec).GetDay() == "" || !provenance.SameProject(named.Spec, s.GetSchedule().GetSpec()) {
+	s, own := findScheduleOfName(st, named.User, named.Name()), FiringOf(st, spec)
+	if s == nil || own.GetDay() == "" || FiringOf(st, named.Spec).GetDay() == "" || !provenance.SameProject(named.Spec, s.GetSchedule().GetSpec()) {
 		return nil
 	}
 	return newMatcherOfSchedule(s, own)
@@ -65,8 +65,10 @@ func (m *runMatcher) isInTime(run *volleyv1.ScheduleRun) bool {
 // findMissingRun returns a time of the timetable after that of a run which the own run should rather have taken, or nil.
 func (m *runMatcher) findMissingRun(taken *volleyv1.ScheduleRun, now time.Time) *volleyv1.ScheduleRun {
 	after := time.UnixMilli(state.NominalTime(taken))
-	if day, err := calendar.ParseDay(taken.GetDay()); err == nil && !hasTimeOfTimetable(taken) {
-		if runs, _ := m.timetable.RunsOn(day); len(runs) > 0 { // it stands for all of its day
+	day, err := calendar.ParseDay(taken.GetDay())
+	standsForDay := err == nil && (!hasTimeOfTimetable(taken) || !m.timetable.HasSeveralRunsOn(day))
+	if standsForDay {
+		if runs, _ := m.timetable.RunsOn(day); len(runs) > 0 {
 			after = runs[len(runs)-1].Time
 		} else {
 			after = m.timetable.Calendar().At(day, 0)
@@ -98,7 +100,7 @@ func findJobOfSameRun(st *state.State, newest *state.Job, spec *volleyv1.JobSpec
 	var bestRun *volleyv1.ScheduleRun
 	for _, id := range st.JobsNamed(newest.Name()) { // oldest first, so that the last attempt wins
 		j := st.Job(id)
-		run := state.RunOfFiring(firingOf(st, j.Spec))
+		run := state.RunOfFiring(FiringOf(st, j.Spec))
 		isLater := state.CompareRuns(run, bestRun) >= 0 || run.Day == bestRun.GetDay() && !hasTimeOfTimetable(run)
 		if run.Day != "" && isLater && m.isInTime(run) && j.User == newest.User && provenance.SameProject(j.Spec, newest.Spec) {
 			best, bestRun = j, run
@@ -114,7 +116,7 @@ func WarnOfOtherRuns(st *state.State, who Caller, spec *volleyv1.JobSpec, now ti
 		if !ok || st.Job(id).Name() != name {
 			continue
 		}
-		m, taken := newRunMatcher(st, st.Job(id), spec), state.RunOfFiring(firingOf(st, st.Job(id).Spec))
+		m, taken := newRunMatcher(st, st.Job(id), spec), state.RunOfFiring(FiringOf(st, st.Job(id).Spec))
 		if m == nil {
 			continue
 		}
@@ -171,8 +173,8 @@ func findScheduleOfName(st *state.State, user, name string) *volleyv1.ScheduleSt
 	return cmp.Or(st.Schedules().Get(state.ScheduleKey{User: user, Name: name}), st.Schedules().Get(state.ScheduleKey{User: user, Name: flow}))
 }
 
-// firingOf returns the firing of a job, or of its flow. That of a job which no schedule has made has at most a day.
-func firingOf(st *state.State, spec *volleyv1.JobSpec) *volleyv1.Firing {
+// FiringOf returns the firing of a job, or of its flow. That of a job which no schedule has made has at most a day.
+func FiringOf(st *state.State, spec *volleyv1.JobSpec) *volleyv1.Firing {
 	if flow := st.Job(spec.GetStepOf().GetJob()); flow != nil {
 		spec = flow.Spec
 	}

@@ -42,6 +42,7 @@ func TestNameMeansTheRunOfItsOwnTime(t *testing.T) {
 		"after a backfill":      {daily, "01-02T02 01-01T02", "01-02T03", 1, ""},
 		"last attempt":          {daily, "01-01T02 01-02T02 +01-01T02", "01-01T03", 3, ""},
 		"later in the same day": {daily, "01-01T02 01-02T02", "01-02T01", 2, ""},
+		"moved to a later time": {daily, "01-01T01", "01-01T03", 1, ""},
 		"not due yet":           {daily, "05-31T02", "06-01T01", 1, ""},
 		"daily on monthly":      {monthly, "01-01T02 02-01T02", "01-31T03", 1, ""},
 		"hourly on hourly":      {hourly, "01-01T02 01-01T03 01-01T04", "01-01T03", 2, ""},

@@ -78,10 +78,26 @@ func decideDueTimes(s *volleyv1.ScheduleStatus, now time.Time) (*journalv1.Sched
 		return nil, first.Time
 	}
 	runs := dueRuns(s.GetSchedule(), timetable, first, now)
+	skipSecondRunOfDay(s, timetable, first.Day, runs[0])
 	if len(runs) == 1 && runs[0].Outcome == queued {
 		return decideOverlap(s, runs[0]), time.Time{}
 	}
 	return newChange(s, runs...), time.Time{}
+}
+
+// skipSecondRunOfDay keeps a daily schedule that was moved to a later time from doing the work of a day twice. A run by
+// hand does not count: it may have been a try.
+func skipSecondRunOfDay(s *volleyv1.ScheduleStatus, timetable *calendar.Timetable, day calendar.Day, run *volleyv1.ScheduleRun) {
+	if run.Outcome != queued || s.GetSchedule().GetAws() != nil {
+		return
+	}
+	i := slices.IndexFunc(s.GetHistory(), func(row *volleyv1.ScheduleRun) bool {
+		return row.GetDay() == run.GetDay() && row.GetJob() != 0 && row.GetCause() != volleyv1.RunCause_RUN_CAUSE_MANUAL
+	})
+	if i >= 0 && !timetable.HasSeveralRunsOn(day) {
+		run.Outcome = skipped
+		run.Reason = fmt.Sprintf("the day has had its run, job %d", s.GetHistory()[i].GetJob())
+	}
 }
 
 // dueRuns returns the times from first to now as queued runs. If the first ones are missed, it returns one run for those.

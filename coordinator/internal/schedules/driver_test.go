@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -70,6 +72,10 @@ func (l *leader) playStep(step string, schedule *volleyv1.Schedule) {
 	switch s := l.status(); step {
 	case "put":
 		l.mustApply(&journalv1.Entry{Op: &journalv1.Entry_SchedulePut{SchedulePut: &volleyv1.ScheduleStatus{User: "ann", Schedule: schedule}}})
+	case "move":
+		moved := proto.CloneOf(schedule)
+		moved.Timetable = &volleyv1.Timetable{At: []string{"04:00"}}
+		l.playStep("put", moved)
 	case "down":
 		l.driver.Reset()
 	case "up":
@@ -143,6 +149,8 @@ func TestFirings(t *testing.T) {
 		"backfill, replace":    {&schedule{Timetable: daily, Overlap: replace}, "backfill end end 2h", "29.02=job1 30.02=job2 31.02=job3 1.02=queued"},
 		"backfill, all":        {&schedule{Timetable: daily, Overlap: all}, "pause backfill", "29.02=job1 30.02=job2 31.02=job3"},
 		"backfill in a quota":  {&schedule{Timetable: daily, Overlap: all}, "quota backfill 5m end", "29.02=job1 30.02=job2 31.02=queued"},
+		"moved after its run":  {&schedule{Timetable: daily}, "3h end move 26h", "1.02=job1 1.04=skipped 2.04=job2"},
+		"moved before its run": {&schedule{Timetable: daily}, "1h move 4h", "1.04=job1"},
 		"ended":                {&schedule{Timetable: &volleyv1.Timetable{At: daily.At, Until: "2000-01-01"}}, "50h", "1.02=job1"},
 		"calendar run out":     {&schedule{Timetable: runOut}, "100h", "failing"},
 	} {

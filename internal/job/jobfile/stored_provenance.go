@@ -10,15 +10,23 @@ import (
 	"os"
 	"time"
 
+	"github.com/volley-batch/volley/internal/data/dataset/remote"
 	"github.com/volley-batch/volley/internal/job/provenance"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
-// KeepRecords leaves a deferred map the records that it has, see WhyKeepRecords.
-func KeepRecords(ctx context.Context, spec *volleyv1.JobSpec) {
+// KeepRecords leaves a deferred map the records that it has, for a reason of WhyKeepRecords. It returns a finding, unless
+// they are local files that have travelled with the job, as its program has.
+func KeepRecords(ctx context.Context, spec *volleyv1.JobSpec, why string) *volleyv1.Finding {
 	renewWithoutRecords(ctx, spec)
 	spec.Deferred.Records = nil
+	m := spec.GetSpace().GetMap()
+	if hasSentRecords(m) && !remote.IsURL(m.GetOver()) {
+		return nil
+	}
+	return finding.RecordsFromSubmit.New(m.GetOver(), "only the records of the submit are known: "+why)
 }
 
 // renewWithoutRecords is renewProvenance for a map that has read no records here.
