@@ -18,12 +18,6 @@ var (
 		Remedy:        "check its spelling",
 		IsOutsideJobs: true,
 	})
-	JobOfOtherProject = define(topicAdministration, &Kind{
-		Name:          "job-of-other-project",
-		Severity:      Warning,
-		Meaning:       "A name means a job from another folder, although this folder has an older job of that name. Give the id of the job that you mean.",
-		IsOutsideJobs: true,
-	})
 	KeptJobsFillDisk = define(topicAdministration, &Kind{
 		Name:          "kept-jobs-fill-disk",
 		Severity:      Warning,
@@ -45,38 +39,6 @@ var (
 		Meaning:       "A queue has a maximum of memory and no default, so a task that names none reserves the maximum.",
 		Remedy:        "set --default-memory too",
 		Separator:     ": ",
-		IsOutsideJobs: true,
-	})
-	BudgetStartsNow = define(topicAdministration, &Kind{
-		Name:          "budget-starts-now",
-		Severity:      Info,
-		Meaning:       "A limit's new budget does not count what was spent before it was set.",
-		IsOutsideJobs: true,
-	})
-	TeamsNeedsCards = define(topicAdministration, &Kind{
-		Name:          "teams-needs-cards",
-		Severity:      Warning,
-		Meaning:       "A plain webhook leads to a workflow of Teams, which shows only cards.",
-		Remedy:        "for Teams, use --teams-url-file",
-		Separator:     ": ",
-		IsOutsideJobs: true,
-	})
-	ReceiverMissing = define(topicAdministration, &Kind{
-		Name:          "receiver-missing",
-		Severity:      Warning,
-		Meaning:       "A schedule names a receiver that does not exist, so its messages are lost. Add the receiver, or correct its name.",
-		IsOutsideJobs: true,
-	})
-	DayRunsTwice = define(topicAdministration, &Kind{
-		Name:          "day-runs-twice",
-		Severity:      Warning,
-		Meaning:       "A schedule runs again for a day that has had its run.",
-		IsOutsideJobs: true,
-	})
-	SchedulesNotServed = define(topicAdministration, &Kind{
-		Name:          "schedules-not-served",
-		Severity:      Info,
-		Meaning:       "The schedules of a folder fire only while `volley dev` runs there.",
 		IsOutsideJobs: true,
 	})
 )

@@ -7,8 +7,7 @@ var (
 	BudgetUnused = define(topicBills, &Kind{
 		Name:           "budget-unused",
 		Severity:       Warning,
-		Default:        Fail,
-		Meaning:        "The job has a budget, but its tasks have used no limit, so nothing was counted.",
+		Meaning:        "The job has a budget, but its tasks have used no limit, so nothing was counted. They may rightly have sent no request.",
 		Remedy:         "name the API's host in `proxy`",
 		CommandRemedy:  "name the API's host with `--set 'proxy={HOST: LIMIT}'`",
 		FunctionRemedy: "name the API's host in proxy=",
@@ -52,8 +51,7 @@ var (
 	ProxyUnused = define(topicBills, &Kind{
 		Name:           "proxy-unused",
 		Severity:       Warning,
-		Default:        Fail,
-		Meaning:        "No request went through the proxy that the job asks for.",
+		Meaning:        "No request went through the proxy that the job asks for. Its tasks may rightly have sent none.",
 		Remedy:         "check the hosts in `proxy`, and that the client obeys $HTTPS_PROXY",
 		FunctionRemedy: "check the hosts in proxy=, and that the client obeys $HTTPS_PROXY",
 		Separator:      ": ",
@@ -99,13 +97,6 @@ var (
 		Remedy:    "see `volley du`",
 		Separator: ": ",
 	})
-	AnswersWorthKeeping = define(topicBills, &Kind{
-		Name:      "answers-worth-keeping",
-		Severity:  Info,
-		Meaning:   "The limit could keep answers, so that they are not paid for again.",
-		Remedy:    "`volley limit set <subject> --keep-answers` keeps future ones",
-		Separator: ": ",
-	})
 	QuotaIdle = define(topicBills, &Kind{
 		Name:     "quota-idle",
 		Severity: Info,
@@ -126,12 +117,3 @@ var (
 		Separator: ": ",
 	})
 )
-
-// FailedOnKeptAnswer has the value answers: their names, with spaces between them. Its subject is the limit.
-var FailedOnKeptAnswer = define(topicBills, &Kind{
-	Name:        "failed-on-kept-answer",
-	Severity:    Warning,
-	Meaning:     "A task or record has failed right after a response that is in the response cache. Without `renewAnswers`, each retry gets that response again.",
-	Remedy:      "if that answer is at fault, `volley limit forget <subject> <answers>` lets the next try buy a new one",
-	IsOnePerJob: true,
-})

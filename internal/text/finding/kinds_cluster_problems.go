@@ -4,10 +4,9 @@ package finding
 
 // Remedies that several kinds have.
 const (
-	clockRemedy    = "run chrony or systemd-timesyncd on both machines"
-	storeRemedy    = "check the store's mount or network, its free space, and the credentials on that machine"
-	renewalRemedy  = "check its log: renewal needs a leader"
-	lostNodeRemedy = "check these machines; `volley node rm` removes them"
+	clockRemedy   = "run chrony or systemd-timesyncd on both machines"
+	storeRemedy   = "check the store's mount or network, its free space, and the credentials on that machine"
+	renewalRemedy = "check its log: renewal needs a leader"
 )
 
 // The kinds that package health finds. Users' alerts depend on their names and severities.
@@ -156,7 +155,7 @@ var (
 		Name:          "node-lost",
 		Severity:      Warning,
 		Meaning:       "A node has vanished, until it returns or `volley node rm` removes it.",
-		Remedy:        lostNodeRemedy,
+		Remedy:        "check these machines; `volley node rm` removes them",
 		IsOutsideJobs: true,
 	})
 	DrainStuck = define(topicClusterProblems, &Kind{
@@ -215,13 +214,6 @@ var (
 		Remedy:        "run one or three coordinators",
 		IsOutsideJobs: true,
 	})
-	SeveralLeaders = define(topicClusterProblems, &Kind{
-		Name:          "several-leaders",
-		Severity:      Info,
-		Meaning:       "The leader is just changing.",
-		Remedy:        "run doctor again: two leaders last only for a moment",
-		IsOutsideJobs: true,
-	})
 	StoreOpen = define(topicClusterProblems, &Kind{
 		Name:          "store-open",
 		Severity:      Info,
@@ -236,32 +228,11 @@ var (
 		Remedy:        "start workers with `volley worker`, or resume drained ones with `volley node resume`",
 		IsOutsideJobs: true,
 	})
-	NodeDisconnected = define(topicClusterProblems, &Kind{
-		Name:          "node-disconnected",
-		Severity:      Info,
-		Meaning:       "A node has no session, and is not lost yet.",
-		Remedy:        "check their workers' logs and the network; they are lost when their lease expires",
-		IsOutsideJobs: true,
-	})
-	SpotNodeLost = define(topicClusterProblems, &Kind{
-		Name:          "spot-node-lost",
-		Severity:      Info,
-		Meaning:       "A Spot machine has vanished.",
-		Remedy:        lostNodeRemedy,
-		IsOutsideJobs: true,
-	})
 	NodeVersionDiffers = define(topicClusterProblems, &Kind{
 		Name:          "node-version-differs",
 		Severity:      Info,
 		Meaning:       "A worker's version is not the leader's.",
 		Remedy:        "upgrade them one at a time: drain, stop, start, resume",
-		IsOutsideJobs: true,
-	})
-	NodeWithoutImages = define(topicClusterProblems, &Kind{
-		Name:          "node-without-images",
-		Severity:      Info,
-		Meaning:       "A worker cannot run images.",
-		Remedy:        "no action needed unless jobs have an `image`",
 		IsOutsideJobs: true,
 	})
 	NodeNameShared = define(topicClusterProblems, &Kind{

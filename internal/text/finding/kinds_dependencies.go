@@ -21,14 +21,8 @@ var (
 		Name:     "dependency-of-other-run",
 		Severity: Warning,
 		Default:  Fail,
-		Meaning:  "A schedule that this run depends on has no job for the same time, so another of its runs is taken.",
-	})
-	DependencyStillFailed = define(topicDependencies, &Kind{
-		Name:      "dependency-still-failed",
-		Severity:  Warning,
-		Meaning:   "A job that was run again has failed at once, because a job that it depends on has failed.",
-		Remedy:    "`volley why <subject>` says what to do",
-		Separator: ": ",
+		Meaning:  "A schedule that this run depends on has no job for the same time, so another of its runs would be taken.",
+		Remedy:   "make the missing run first, with `volley schedule run`",
 	})
 	DayStaysDone = define(topicDependencies, &Kind{
 		Name:         "day-stays-done",

@@ -24,12 +24,6 @@ var (
 		Meaning:       "The coordinator instance exists already, and keeps its earlier network, profile or tags.",
 		IsOutsideJobs: true,
 	})
-	SpendingUnknown = define(topicAWS, &Kind{
-		Name:          "spending-unknown",
-		Severity:      Critical,
-		Meaning:       "The record of what your other runs have spent cannot be reached, so together they may exceed the budget.",
-		IsOutsideJobs: true,
-	})
 	DailyBudgetSpent = define(topicAWS, &Kind{
 		Name:          "daily-budget-spent",
 		Severity:      Warning,
@@ -59,13 +53,6 @@ var (
 		Name:      "bucket-not-accessible",
 		Severity:  Warning,
 		Meaning:   "A bucket that the job names does not exist, or the instances may have no right to use it. Check its name and its policy.",
-		Separator: ": ",
-	})
-	InstancesLackConda = define(topicAWS, &Kind{
-		Name:      "instances-lack-conda",
-		Severity:  Warning,
-		Meaning:   "The job's environment needs conda, which the instances may lack.",
-		Remedy:    "install micromamba into ~/.local/bin with --setup, give an --ami that has conda, or use a requirements.txt",
 		Separator: ": ",
 	})
 )

@@ -73,10 +73,4 @@ var (
 		Remedy:        "check the server's log: it should have been renewed at two thirds of its lifetime",
 		IsOutsideJobs: true,
 	})
-	TasksPaused = define(topicAdministration, &Kind{
-		Name:          "tasks-paused",
-		Severity:      Warning,
-		Meaning:       "Tasks wait for the end of a pause, which comes by itself.",
-		IsOutsideJobs: true,
-	})
 )

@@ -31,7 +31,9 @@ var (
 	RecordsFromSubmit = define(topicDependencies, &Kind{
 		Name:     "records-from-submit",
 		Severity: Warning,
-		Meaning:  "A node could not read a map's records after its dependencies, so they are those of the submit.",
+		Default:  Fail,
+		Meaning:  "A node could not read a map's records after its dependencies. Those of the submit may lack what these have written.",
+		Remedy:   "give tasks access to them, for S3 with `credentials: submitter`",
 	})
 	ScheduledRunDiffers = define(topicDependencies, &Kind{
 		Name:     "scheduled-run-differs",

@@ -25,12 +25,6 @@ var (
 		Separator:     ": ",
 		IsOutsideJobs: true,
 	})
-	SubmitFolderMoved = define(topicNodes, &Kind{
-		Name:          "submit-folder-moved",
-		Severity:      Warning,
-		Meaning:       "The folder of a job was moved while the job ran elsewhere, and its files are delivered to the old path.",
-		IsOutsideJobs: true,
-	})
 	PoolLacksMachine = define(topicNodes, &Kind{
 		Name:          "pool-lacks-machine",
 		Severity:      Warning,

@@ -102,11 +102,6 @@ var (
 		Severity: Warning,
 		Meaning:  "A launch in the pool of `--on` has failed or was refused.",
 	})
-	NestedJobBudget = define(topicRunning, &Kind{
-		Name:     "nested-job-budget",
-		Severity: Info,
-		Meaning:  "A job's budget has seen no request. It does not cover the jobs that its tasks submit.",
-	})
 	PinnedResultsReplaced = define(topicRunning, &Kind{
 		Name:     "pinned-results-replaced",
 		Severity: Critical,

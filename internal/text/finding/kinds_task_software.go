@@ -22,10 +22,4 @@ var (
 		Meaning:  "The job names a path of yours that tasks in its image do not see.",
 		Remedy:   "add it to `image.mounts`",
 	})
-	CondaMissing = define(topicInputs, &Kind{
-		Name:     "conda-missing",
-		Severity: Warning,
-		Meaning:  "The environment has conda packages, and this machine has no conda.",
-		Remedy:   "install micromamba",
-	})
 )
