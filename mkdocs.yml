@@ -77,6 +77,7 @@ nav:
           - The job file: reference/jobfile.md
           - Python API: reference/python.md
           - Warnings: reference/warnings.md
+          - Problems: reference/problems.md
           - Size limits: reference/size-limits.md
       - Jobs:
           - Jobs and tasks: reference/tasks.md

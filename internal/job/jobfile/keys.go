@@ -241,7 +241,7 @@ var jobFields = []field[jobSpec]{
 	},
 	{
 		key: "warnings", typ: "ignore | warn | error | mapping", def: "each kind has its own", example: "warnings: {all: error, output-not-delivered: warn}", read: readWarningRules,
-		doc: "Hides kinds of warnings, or makes them errors. `all` stands for the kinds that are not named. `{ignore: [KIND, KIND]}` works too. See docs/reference/warnings.md.",
+		doc: "Hides kinds of warnings, or makes them errors. `all` stands for the kinds that are not named, except for those that are errors by default. `{ignore: [KIND, KIND]}` works too. See docs/reference/warnings.md.",
 	},
 	{
 		key: "sbatch", typ: "true | false", def: "true for a script with #SBATCH lines, or a command that calls srun", example: "sbatch: false",

@@ -15,7 +15,7 @@ const (
 	// Info is a hint: nothing is wrong, but something could be better.
 	Info    = "info"
 	Warning = "warning"
-	// Critical is a warning that a result may be wrong or lost, or that money may be.
+	// Critical is for the problems of a cluster that need an operator at once. What makes a job's result wrong is an error.
 	Critical = "critical"
 	// Error is no kind's own severity. A job's rules give it.
 	Error = "error"

@@ -15,20 +15,19 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-var update = flag.Bool("update", false, "rewrite docs/reference/warnings.md")
+var update = flag.Bool("update", false, "rewrite the lists of kinds in docs/reference")
 
-const (
-	referencePage = "../../../docs/reference/warnings.md"
-	// referenceMark ends the part of the page that is written by hand.
-	referenceMark = "<!-- The rest is generated: go test ./internal/text/finding -update -->\n"
-)
+// referenceMark ends the part of a page that is written by hand.
+const referenceMark = "<!-- The rest is generated: go test ./internal/text/finding -update -->\n"
 
 var placeholderRE = regexp.MustCompile(`<([a-z_]+)>`)
 
-func formatReference() string {
+func formatReference(isOutsideJobs bool) string {
 	byTopic := map[Topic][]*Kind{}
 	for _, kind := range Kinds() {
-		byTopic[kind.Topic] = append(byTopic[kind.Topic], kind)
+		if kind.IsOutsideJobs == isOutsideJobs {
+			byTopic[kind.Topic] = append(byTopic[kind.Topic], kind)
+		}
 	}
 	var page strings.Builder
 	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
@@ -41,15 +40,14 @@ func formatReference() string {
 }
 
 func describeSeverity(kind *Kind) string {
-	switch {
-	case kind.IsOutsideJobs:
-		return kind.Severity + ", not about a job"
-	case kind.Default == Ignore:
+	switch kind.Default {
+	case Ignore:
 		return kind.Severity + ", hidden by default"
-	case kind.Default == Fail:
-		return kind.Severity + ", an error by default"
+	case Fail:
+		return Error
+	default:
+		return kind.Severity
 	}
-	return kind.Severity
 }
 
 func formatCell(text string) string {
@@ -57,8 +55,14 @@ func formatCell(text string) string {
 	return strings.ReplaceAll(text, "|", `\|`)
 }
 
-func TestReferencePage(t *testing.T) {
+func TestReferencePages(t *testing.T) {
 	t.Parallel()
+	checkReferencePage(t, "../../../docs/reference/warnings.md", formatReference(false))
+	checkReferencePage(t, "../../../docs/reference/problems.md", formatReference(true))
+}
+
+func checkReferencePage(t *testing.T, referencePage, want string) {
+	t.Helper()
 	text, err := os.ReadFile(referencePage)
 	if err != nil {
 		t.Fatal(err)
@@ -67,7 +71,6 @@ func TestReferencePage(t *testing.T) {
 	if !found {
 		t.Fatalf("%s lacks the line %q", referencePage, referenceMark)
 	}
-	want := formatReference()
 	if *update {
 		if err := os.WriteFile(referencePage, []byte(before+referenceMark+want), 0o644); err != nil {
 			t.Fatal(err)
@@ -76,6 +79,39 @@ func TestReferencePage(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("the page differs from the table; run this test with -update:\n%s", diff)
+	}
+}
+
+// What makes a job's result wrong is mended, refused or an error. These kinds are still only warnings, and no other may join them.
+var criticalKindsOfJobs = []string{
+	// The cache takes what it has not seen for unchanged.
+	"input-in-doubt", "installed-file-changed", "metric-change-not-applied",
+	// A task gets other files than it should.
+	"input-changed", "input-missed", "read-before-delivery", "stale-output-read",
+	// A file or a save is not kept.
+	"checkpoint-maybe-incomplete", "checkpoint-not-stored", "node-checkpoints-differ", "node-outputs-differ", "node-outputs-missing",
+	"output-left-out", "pinned-results-replaced", "ranks-never-committed", "written-file-not-kept", "written-files-discarded",
+}
+
+func TestNoKindAboutJobsIsCritical(t *testing.T) {
+	t.Parallel()
+	var got []string
+	for _, kind := range Kinds() {
+		if kind.Severity == Critical && !kind.IsOutsideJobs {
+			got = append(got, kind.Name)
+		}
+	}
+	if diff := cmp.Diff(slices.Sorted(slices.Values(criticalKindsOfJobs)), got); diff != "" {
+		t.Errorf("mend the cause of a critical kind, or make it an error:\n%s", diff)
+	}
+}
+
+func TestRetiredKindsAreGone(t *testing.T) {
+	t.Parallel()
+	for _, name := range retiredKinds {
+		if KindNamed(name) != nil {
+			t.Errorf("%s is still in the table", name)
+		}
 	}
 }
 
