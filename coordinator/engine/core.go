@@ -176,6 +176,7 @@ type Core struct {
 	speculative bool
 	// clusterID is proposed by the first leader of a new cluster.
 	clusterID string
+	trials    trialJudges
 
 	open      batch   // being filled
 	inFlight  []batch // proposed, oldest first
@@ -321,6 +322,7 @@ func (c *Core) startLeading(now time.Time) {
 	c.lastTick = c.boot()
 	c.liveness.expectWorkers(c.state)
 	c.blocks = blockTimers{}
+	c.trials = trialJudges{}
 	if c.state.ClusterID() == "" {
 		c.Do(now, &journalv1.Entry{Op: &journalv1.Entry_Init{Init: &journalv1.Init{ClusterId: c.clusterID}}}, nil)
 	}
@@ -357,6 +359,12 @@ func (c *Core) DoWith(now time.Time, e *journalv1.Entry, v Views, reply Reply) {
 		return
 	}
 	c.markUsageIfDue(now)
+	if r := e.GetWorkerReport(); r != nil {
+		spoiled := c.trials.takeVerdicts(c.state, r.GetReport())
+		if len(spoiled) > 0 && mayWrite(c.journal, state.FormatSpoiledAttempts) == nil { // a refused report would come again for ever
+			r.Spoiled = spoiled
+		}
+	}
 	size := entrySize(e)
 	r, err := state.Result{}, checkEntrySize(size)
 	if err == nil && addsWork(e) {

@@ -30,7 +30,7 @@ const (
 	// stamps them with any number from here to BaseFormat, and all mean BaseFormat.
 	MinStamp = 1
 
-	newestFormat = 11
+	newestFormat = 12
 )
 
 // Formats of the features by which entries are stamped or replayed.
@@ -78,6 +78,9 @@ var ErrFormat = fmt.Errorf("%w: a newer program wrote it", ErrUnknownEntry)
 func FormatOf(e *journalv1.Entry) uint32 {
 	if r := e.GetWorkerReport(); r != nil {
 		// Reports come many times a second, and are too large to walk by reflection.
+		if len(r.GetSpoiled()) > 0 {
+			return FormatSpoiledAttempts
+		}
 		if HasFindings(r) {
 			return FormatFindings
 		}

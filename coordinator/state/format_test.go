@@ -364,7 +364,7 @@ func TestFormatOfReport(t *testing.T) {
 			if fieldFormat(f) > BaseFormat {
 				newer = append(newer, f.Name())
 			}
-			if f.Message() != nil {
+			if f.Message() != nil && f.Name() != "shared_files" && f.Name() != "spoiled" { // the first is not journaled, the second counts whole
 				walk(f.Message())
 			}
 		}
@@ -372,7 +372,7 @@ func TestFormatOfReport(t *testing.T) {
 	report := &journalv1.WorkerReport{Report: &volleyv1.Report{Leases: []*volleyv1.LeaseReport{{}, {PreemptedAgoMs: []uint64{1}}}}}
 	walk(report.ProtoReflect().Descriptor())
 	// Tasks are postponed only for the pause of a key, which has neither a scope nor a rate.
-	if !slices.Equal(newer, []protoreflect.Name{"preempted_ago_ms", "records", "index", "done", "failed", "rows", "tasks", "histories", "lease_id", "index", "history", "whole", "resumed", "at_rung", "postponed", "runs", "pause", "limit", "key", "until", "reason", "job", "scope", "credential", "resource", "areas", "rate", "spent", "rate_key", "reads", "paths", "path", "uses", "stamp", "gaps", "node_facts", "kind", "name", "value", "text", "modified_s", "created_at", "changed_at", "differs", "workers", "nodes", "stage_times", "reading_us", "preparing_us", "model_us", "writing_us", "reason_findings", "findings", "kind", "subject", "values", "name", "value", "text", "remedy", "severity", "position", "file", "line", "column", "length", "source", "step", "tasks", "examples", "omitted", "bills", "source", "serial", "jobs", "job", "limits", "limit", "bill", "requests", "input_tokens", "cached_tokens", "cache_write_tokens", "output_tokens", "cost_nanos", "unpriced", "estimated", "replayed", "keepable", "not_kept", "tunnels", "gave_up", "distrusted", "permits", "stated_tokens", "repeated", "not_repeated", "not_understood", "not_understood_endpoint", "no_credit"}) {
+	if !slices.Equal(newer, []protoreflect.Name{"preempted_ago_ms", "records", "index", "done", "failed", "rows", "tasks", "histories", "lease_id", "index", "history", "whole", "resumed", "at_rung", "postponed", "runs", "pause", "limit", "key", "until", "reason", "job", "scope", "credential", "resource", "areas", "rate", "spent", "rate_key", "reads", "paths", "path", "uses", "stamp", "gaps", "node_facts", "kind", "name", "value", "text", "modified_s", "created_at", "changed_at", "differs", "workers", "nodes", "stage_times", "reading_us", "preparing_us", "model_us", "writing_us", "reason_findings", "findings", "kind", "subject", "values", "name", "value", "text", "remedy", "severity", "position", "file", "line", "column", "length", "source", "step", "tasks", "examples", "omitted", "shared_files", "bills", "source", "serial", "jobs", "job", "limits", "limit", "bill", "requests", "input_tokens", "cached_tokens", "cache_write_tokens", "output_tokens", "cost_nanos", "unpriced", "estimated", "replayed", "keepable", "not_kept", "tunnels", "gave_up", "distrusted", "permits", "stated_tokens", "repeated", "not_repeated", "not_understood", "not_understood_endpoint", "no_credit", "spoiled"}) {
 		t.Errorf("the newer fields of a report are %v: teach FormatOf, and this test", newer)
 	}
 	if got, want := FormatOf(&journalv1.Entry{Op: &journalv1.Entry_WorkerReport{WorkerReport: report}}), messageFormat(report.ProtoReflect()); got != want {

@@ -25,6 +25,8 @@ type resultRecorder struct {
 	lostLeaseJobs map[uint64]uint64
 	// outputsMoved is how many bytes of outputs and rows have moved to blobs since the last snapshot.
 	outputsMoved uint64
+	// spoiled is that of the report that is being recorded.
+	spoiled []*journalv1.SpoiledAttempt
 
 	step      *applyContext
 	jobs      *jobTable
@@ -53,6 +55,8 @@ func (rr *resultRecorder) recordReport(op *journalv1.WorkerReport) (Result, erro
 	repeated := op.GetReport().GetSeq() <= w.Hello.GetLastSeq()
 	rr.usage.forgetOutage(w)
 	recordBills(rr.jobs, rr.step, op.GetReport().GetBills())
+	failSpoiledSuccesses(rr.lifecycle, op.GetSpoiled()) // first: the report may end their job
+	rr.spoiled = op.GetSpoiled()
 	for _, lr := range op.GetReport().GetLeases() {
 		l := rr.leases.byID[lr.GetLeaseId()]
 		if l == nil || l.Worker != w.Num {
@@ -89,6 +93,7 @@ func (rr *resultRecorder) recordReport(op *journalv1.WorkerReport) (Result, erro
 		rr.leases.changed(j, l)
 		rr.lifecycle.jobChanged(j)
 	}
+	rr.spoiled = nil
 	rr.step.emit(AckEffect{Worker: w.Num, Epoch: w.Epoch, Seq: op.GetReport().GetSeq()})
 	return Result{Worker: w.Num}, nil
 }
@@ -129,7 +134,7 @@ func (rr *resultRecorder) recordResults(j *Job, l *Lease, w *Worker, lr *volleyv
 		if whole {
 			removeEnded(j, l, r)
 		}
-		plain := whole && r.Count > 1 && hasOnlyPlainSuccesses(j, l, lr)
+		plain := whole && r.Count > 1 && rr.isPlain(j, l, lr)
 		for i := r.First; i < r.End(); i++ {
 			readColumns(&e, lr, n)
 			n++
@@ -150,6 +155,11 @@ func (rr *resultRecorder) recordResults(j *Job, l *Lease, w *Worker, lr *volleyv
 	}
 }
 
+// isPlain reports whether the results of a lease may take the fast way.
+func (rr *resultRecorder) isPlain(j *Job, l *Lease, lr *volleyv1.LeaseReport) bool {
+	return len(rr.spoiled) == 0 && hasOnlyPlainSuccesses(j, l, lr)
+}
+
 // removeEnded removes ended tasks from a lease, which must hold all of them.
 func removeEnded(j *Job, l *Lease, r sharding.Run) {
 	l.remaining.RemoveRange(r.First, r.Count)
@@ -167,6 +177,7 @@ func removeEnded(j *Job, l *Lease, r sharding.Run) {
 // finishAttempt records the end of an attempt of task i under lease l, whose
 // remaining set has lost i already, and decides whether the task runs again.
 func (rr *resultRecorder) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd) {
+	applySpoiling(rr.spoiled, j, l, i, e)
 	if j.multiNode != nil {
 		rr.finishRank(j, l, w, i, e)
 		return

@@ -44,13 +44,14 @@ func TestResultsBelongToWhatTheHostHad(t *testing.T) {
 	}
 	host.WriteFile(data+"/labels", "stale\n")
 	job = u.write("copy.yaml", "command: [grep, -rh, ., "+data+"]\n")
-	u.wantOutput("which differ from the submitter's", "run", job, "--on", on)
+	wantRefusal(u, 1, "[node-data-differs]", "run", job, "--on", on)
+	u.wantOutput("which differ from the submitter's", "run", job, "--on", on, "--set", "warnings.node-data-differs=warn")
 	u.wantOutput("fresh", "run", job, "--logs")
 
-	wantRefusal(u, 0, "which differ from the submitter's", "run", "--on", on, "--", "ls", data)
+	wantRefusal(u, 1, "which differ from the submitter's", "run", "--on", on, "--", "ls", data)
 	u.write("train.sh", "echo new\n")
 	host.WriteFile(u.dir+"/train.sh", "echo old\n")
-	wantRefusal(u, 0, "at train.sh, which differ", "run", "--on", on, "--", "sh", u.dir+"/train.sh")
+	wantRefusal(u, 1, "at train.sh, which differ", "run", "--on", on, "--", "sh", u.dir+"/train.sh")
 
 	const site = "site=$(python3 -m site --user-site); mkdir -p $site; cd $site; "
 	host.Run(site + "echo 'V = 1' > scorer.py; mkdir scorer-1.dist-info")

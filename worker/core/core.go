@@ -524,6 +524,7 @@ func (c *Core[T]) Finish(l *Lease[T], t *Task, r *Result) (succeeded bool) {
 	n.addHistory(r.History)
 	n.addReads(r.Reads, &l.reportedReads)
 	n.addStageTimes(r.StageTimes)
+	n.addSharedFiles(r.SharedFiles)
 	succeeded = r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED
 	switch cause := t.stopCause; {
 	case r.Lost, (cause == Preempted || cause == Moved) && !succeeded:

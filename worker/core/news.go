@@ -146,6 +146,13 @@ func (n *leaseNews) addStageTimes(more *volleyv1.StageTimes) {
 	sum.WritingUs += more.GetWritingUs()
 }
 
+func (n *leaseNews) addSharedFiles(uses []*volleyv1.SharedFileUse) {
+	for _, use := range uses {
+		n.report.SharedFiles = append(n.report.SharedFiles, use)
+		n.bytes += 60 + len(use.GetPath()) + len(use.GetHost())
+	}
+}
+
 // readsPosition counts the entries at the start of a volleyv1.Reads.
 type readsPosition struct{ paths, nodeFacts int }
 

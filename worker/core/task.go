@@ -75,6 +75,8 @@ type Result struct {
 	GPU       GPUUse
 	// Reads is all that its job has read on this node; nil: that is not recorded. Its paths only grow from task to task.
 	Reads *volleyv1.Reads
+	// SharedFiles are kept by the report.
+	SharedFiles []*volleyv1.SharedFileUse
 	// StageTimes is nil unless a warm program has reported them.
 	StageTimes *volleyv1.StageTimes
 	// History has its metrics, also if it was preempted; nil: none.

@@ -43,6 +43,8 @@ type Result struct {
 	gpu      core.GPUUse
 	// reads is as in core.Result.
 	reads *volleyv1.Reads
+	// sharedFiles is as in core.Result.
+	sharedFiles []*volleyv1.SharedFileUse
 	// stageTimes is as in core.Result.
 	stageTimes *volleyv1.StageTimes
 	// history has the metrics of the attempt; nil: none.
@@ -112,6 +114,7 @@ func (r *Result) ToReport(to *core.Result) {
 		to.Findings = readOlderReason(r.Reason, r.Outcome)
 	}
 	to.Reads = r.reads
+	to.SharedFiles = r.sharedFiles
 	to.StageTimes = r.stageTimes
 	if len(r.parts) > 0 {
 		to.Parts = make([]core.PartResult, len(r.parts))

@@ -599,6 +599,9 @@ func (s *Slot) rankOf(c *execution) *multinode.Rank {
 func (s *Slot) buildCommand(c *execution) error {
 	s.spec = runner.Spec{Owner: runner.Owner{Given: s.spec.Owner.Given[:0]}} // the note of a failure must not get that of the last task
 	p, t, b := s.prep, c.task, &s.command
+	if err := checkNodeData(t); err != nil {
+		return err
+	}
 	var rank *multinode.Rank
 	if t.MultiNode != nil {
 		rank = s.rankOf(c)
@@ -1013,7 +1016,9 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointWarnings []*voll
 	}
 	merged.Warn(freeFilledDisk(s.p, c, r))
 	merged.Warn(c.unsetVariable)
-	merged.Warn(s.p.Disk.WarnIfFull(r.Outcome != volleyv1.Outcome_OUTCOME_UNSPECIFIED))
+	if hasFailed := r.Outcome != volleyv1.Outcome_OUTCOME_UNSPECIFIED; hasFailed || c.ownDir { // else it has left no file on that disk
+		merged.Warn(s.p.Disk.WarnIfFull(hasFailed))
+	}
 	merged.WarnTogether(checkpointWarnings)
 	r.setSelfReport(&merged, c.task)
 	if c.foundOutputs && !c.task.IsStopped() {

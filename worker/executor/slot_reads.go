@@ -4,12 +4,14 @@ package executor
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/volley-batch/volley/internal/job/nodefacts"
 	"github.com/volley-batch/volley/internal/job/reads"
 	"github.com/volley-batch/volley/internal/job/trialfiles"
 	"github.com/volley-batch/volley/internal/sys/filerights"
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/internal/outputfiles"
 	"github.com/volley-batch/volley/worker/internal/taskreads"
@@ -81,6 +83,17 @@ func (r *slotReads) beginTask(p *Processes, t *Task) {
 	t.observer.Store(r.observer)
 }
 
+// checkNodeData returns an error if the node has other data than the submitter, and the job does not allow that.
+func checkNodeData(t *Task) error {
+	if t.job.recorder == nil {
+		return nil
+	}
+	if f := finding.FirstError(t.Spec.GetWarningRules(), t.job.recorder.Node.WarnOfData()); f != nil {
+		return errors.New(finding.DescribeError(f))
+	}
+	return nil
+}
+
 // beginProcess is called when its directory and all its other variables are ready.
 func (r *slotReads) beginProcess(c *execution, tree *stage.Tree, command *commandBuilder) {
 	if r.observer != nil {
@@ -94,17 +107,14 @@ func (r *slotReads) beginProcess(c *execution, tree *stage.Tree, command *comman
 }
 
 func describeTrial(c *execution, command *commandBuilder) taskreads.Trial {
-	trial := taskreads.Trial{Point: c.parameters, Command: slices.Clone(command.args), Env: slices.Clone(command.env.Env())}
-	if c.task.MultiNode == nil { // ranks are one trial
-		trial.Index = c.task.IndexAt(c.index)
-	}
-	return trial
+	return taskreads.Trial{Index: c.index, Point: c.parameters, Command: slices.Clone(command.args), Env: slices.Clone(command.env.Env())}
 }
 
 // endTask gives a result the reads of its job so far.
 func (r *slotReads) endTask(t *Task, result *Result) {
 	result.reads = r.observer.Record()
 	result.addFinding(r.observer.TakeWarning())
+	result.sharedFiles = r.observer.TakeSharedFiles()
 	if !tracksReads(t.Spec) {
 		result.reads = untrackedReads(t.Spec)
 		if t.Prepared != nil && len(t.Prepared.dropped) > 0 {

@@ -38,7 +38,7 @@ type Selection struct {
 	Folder string
 	// Relocate changes the destinations that come from `to`. It may be nil.
 	Relocate func(destination string) string
-	// OnClash is told of two results with one destination, which the submit could not foresee. The first gets it.
+	// OnClash is told of two different files with one destination, which the submit could not foresee. The first gets it.
 	OnClash func(destination string, first, second uint64)
 }
 
@@ -49,10 +49,25 @@ func (s Selection) IsOneResult() bool {
 	return s.Index != nil || isTheBest || !s.Job.GetJob().GetArray()
 }
 
+// takesFailed reports whether one task is asked for by name. A task that has failed for a finding has kept its files.
+func (s Selection) takesFailed() bool {
+	isOneTask := s.Index != nil || !s.Job.GetJob().GetArray()
+	return isOneTask && s.Folder != "" && s.Job.GetSpec().GetSpace().GetMap() == nil
+}
+
+// firstWriter is the result whose file goes to a destination.
+type firstWriter struct {
+	index  uint64
+	digest string
+}
+
 // List returns the results that have selected files. They have only those, each with its Destination.
 func (s Selection) List(ctx context.Context, c *client.Client) (results []*volleyv1.Child, _ error) {
 	req := &volleyv1.ListResultsRequest{
 		JobId: s.Job.GetJob().GetId(), Records: sharding.HasRecordOutputs(s.Job.GetSpec()), States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED},
+	}
+	if s.takesFailed() {
+		req.States = append(req.States, volleyv1.JobState_JOB_STATE_FAILED)
 	}
 	if s.Best > 0 {
 		req.Order = volleyv1.ResultOrder_RESULT_ORDER_METRIC
@@ -63,10 +78,10 @@ func (s Selection) List(ctx context.Context, c *client.Client) (results []*volle
 		req.Limit = s.Best
 	}
 	req.WithScoreStep = s.Where != nil
-	matched, taken := make([]bool, len(s.Names)), map[string]uint64{} // by destination, the index
+	matched, taken := make([]bool, len(s.Names)), map[string]firstWriter{} // by destination
 	rows := c.Results(ctx, req)
 	if s.Job.GetSpec().GetKeepsWritten() && s.Best == 0 && s.Where == nil {
-		rows = listResultsWithFiles(ctx, c, s.Job)
+		rows = listResultsWithFiles(ctx, c, s.Job, s.takesFailed())
 	}
 	ranks := score.NewRankCounter(s.Job.GetJob().GetMetric())
 	if s.Where != nil {
@@ -102,9 +117,11 @@ func (s Selection) List(ctx context.Context, c *client.Client) (results []*volle
 			switch other, isTaken := taken[f.Destination]; {
 			case !isSelected || f.Destination == "":
 			case !isTaken:
-				result.Files, taken[f.Destination] = append(result.Files, f), row.GetIndex()
-			case !s.IsOneResult() && other != row.GetIndex(): // else they are ranks, and the first counts
-				s.OnClash(f.Destination, other, row.GetIndex())
+				result.Files = append(result.Files, f)
+				taken[f.Destination] = firstWriter{row.GetIndex(), string(f.GetDigest())}
+			case other.digest == string(f.GetDigest()):
+			case !s.IsOneResult() && other.index != row.GetIndex(): // else they are ranks, and the first counts
+				s.OnClash(f.Destination, other.index, row.GetIndex())
 			}
 		}
 		if len(result.Files) > 0 {

@@ -70,7 +70,7 @@ func (w *writtenFiles) addJob(ctx context.Context, c *client.Client, job *volley
 		return nil
 	}
 	ofJob := filelist.Versions{}
-	for result, err := range listResultsWithFiles(ctx, c, job) {
+	for result, err := range listResultsWithFiles(ctx, c, job, false) {
 		if err != nil {
 			return err
 		}
@@ -88,9 +88,9 @@ func (w *writtenFiles) addJob(ctx context.Context, c *client.Client, job *volley
 }
 
 // listResultsWithFiles is for a job with keeps_written. Such files belong to its tasks, even if it names others for its records.
-func listResultsWithFiles(ctx context.Context, c *client.Client, job *volleyv1.JobDetail) Results {
+func listResultsWithFiles(ctx context.Context, c *client.Client, job *volleyv1.JobDetail, withFailed bool) Results {
 	states := []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED}
-	if job.GetSpec().GetBatchScript() != nil {
+	if withFailed || job.GetSpec().GetBatchScript() != nil {
 		states = append(states, volleyv1.JobState_JOB_STATE_FAILED)
 	}
 	var requests []*volleyv1.ListResultsRequest

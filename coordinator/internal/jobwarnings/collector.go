@@ -91,7 +91,6 @@ func (c Collector) addKeptResults(l *List, step string, j *state.Job) {
 	l.Add(step, slices.DeleteFunc(state.FindingsOfOutcome(j), func(f *volleyv1.Finding) bool { return !finding.RecordsSkipped.Is(f) })...)
 	if c.WalksAllTasks {
 		addTaskFindings(l, step, state.FindingsOfTasks(j, true))
-		l.Add(step, warnOfTrialFiles(j)...)
 	}
 }
 
@@ -103,7 +102,6 @@ func (c Collector) addRun(l *List, step string, j *state.Job) {
 		addTaskFindings(l, step, state.FindingsOfTasks(j, false))
 		l.Add(step, nodefacts.Warnings(j.Spec, state.NodeFactsOfResults(j))...)
 		l.Add(step, state.WarnOfFailingHosts(c.State, j)...)
-		l.Add(step, warnOfTrialFiles(j)...)
 		l.reads = append(l.reads, stepReads{step, j.Spec, state.ReadsOf(j)})
 	} else {
 		addTaskFindings(l, step, state.TaskFindings{Current: finding.Append(nil, j.FatalWarning())})

@@ -28,6 +28,8 @@ type Recorder struct {
 	known map[string]bool
 
 	hasFittedTorch bool
+	// dataWarnings does not change after NewRecorder.
+	dataWarnings []*volleyv1.Finding
 }
 
 // NewRecorder looks at the paths of a job, before its first task can write there. It returns nil if the job wants no
@@ -50,7 +52,16 @@ func NewRecorder(ctx context.Context, spec *volleyv1.JobSpec, asUser func(func()
 			}
 		}
 	})
+	r.dataWarnings = Warnings(spec, r.facts)
 	return r
+}
+
+// WarnOfData tells where the node had other data than the submitter before the job's first task. It may be called concurrently.
+func (r *Recorder) WarnOfData() []*volleyv1.Finding {
+	if r == nil {
+		return nil
+	}
+	return r.dataWarnings
 }
 
 // isReadFromCopy reports whether a path of the project has come with a Python function, and this machine lacks the project's

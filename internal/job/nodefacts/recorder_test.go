@@ -66,7 +66,8 @@ func TestCopiesOfPaths(t *testing.T) {
 		spec.Provenance.NodeCheck.Submitter = ObservePaths(t.Context(), spec)
 		spec.SubmitDir = writeFolder(t, tt.day, tt.there)
 		facts := NewRecorder(t.Context(), spec, asThisUser).Facts()
-		if warnings := Warnings(spec, facts); facts[1].GetDiffers() != tt.differs || finding.NodeDataDiffers.IsIn(warnings) != tt.differs {
+		isCertain := tt.differs && tt.there != nil && name != "an older large copy"
+		if warnings := Warnings(spec, facts); facts[1].GetDiffers() != tt.differs || finding.NodeDataDiffers.IsIn(warnings) != isCertain {
 			t.Errorf("%s: %v, warnings %q", name, facts[1], warnings)
 		}
 	}

@@ -55,8 +55,10 @@ func Warnings(spec *volleyv1.JobSpec, facts []*volleyv1.NodeFact) (warnings []*v
 		switch {
 		case f.GetKind() != Path:
 			packages = append(packages, text)
+		case f.GetValue() == own.GetValue(): // only the times differ, as they do for a download on each machine
 		case shared[f.GetName()] != nil:
 			folders = append(folders, text)
+		case f.GetValue() == "": // the program may make it or do without, and fails by itself if it needs it
 		case f.GetChangedAt() <= p.GetWatchedAt(): // else a task may have written to a shared folder
 			paths = append(paths, text)
 		}

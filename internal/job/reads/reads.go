@@ -31,12 +31,12 @@ const (
 	Doubtful
 	// Executed: Python has run the file as a script or a module.
 	Executed
-	// FirstNoteFlag and all above it belong to package trialfiles.
-	FirstNoteFlag
+	// firstNoteFlag and all above it are taken: see IsNote.
+	firstNoteFlag
 )
 
-// IsNote reports whether an entry is a note of package trialfiles. Those decide warnings, and never what is reused.
-func IsNote(use *volleyv1.PathUse) bool { return use.GetUses() >= FirstNoteFlag }
+// IsNote reports whether an entry is no path, but a note about a trial as jobs of 0.6.0 have stored them. Nothing reads those.
+func IsNote(use *volleyv1.PathUse) bool { return use.GetUses() >= firstNoteFlag }
 
 // The flags of Reads.gaps.
 const (

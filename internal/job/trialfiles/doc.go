@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package trialfiles decides whether trials may have spoiled each other through a file: several points have written one
-// path, or all have begun with a save that was there before the job. A trial is a point of a sweep with all its ranks, a
-// task of an array, or a whole multi-node job.
+// Package trialfiles finds the trials whose results are spoiled through a file. A trial is a point of a sweep with all its
+// ranks, or a task of an array. It is spoiled if it has loaded what another trial has saved as its own work, or if it
+// has gone on from an old save that other trials use too.
 //
 // It takes two steps, since no worker sees all trials. When a process has ended, its worker describes what it did with
-// each file as a [Use], and [WriteNote] and [StartNote] turn that into notes. These are entries of the job's
-// volleyv1.Reads under names that no lookup of a path finds. So they add up over tasks and nodes, reach a sweep from the
-// jobs of its points, and stay with results that are reused. A note has the stamp of its trial, and that of a sum is
-// reads.Varies if two trials are in it. [Warnings] then judges the sums.
+// each file as a [Use], and reports those that matter. The leader's [Judge] compares them.
 //
-// What a program did often fits two stories. One that finds no file, writes it and loads it next time has a cache, or
-// resumes. The rules go by what was seen as far as that tells, and then by the [Role] that the file's name suggests.
+// A verdict fails a task, so it needs all of this: two trials use one path, one saves there, and the other has loaded
+// a version that is not certainly its own. Trials that overwrite a file in turn, or never load it, spoil no score. What a
+// program did often fits two stories: one that finds no file, writes it and loads it next time has a cache, or resumes.
+// The [Role] that the file's name suggests tells those apart, and in doubt nothing fails. So an old save that is only
+// loaded counts as an input, unless the job has `checkpoint`.
 //
-// All is pure, and safe for concurrent use.
+// Nothing here does I/O. A Judge is not safe for concurrent use.
 package trialfiles

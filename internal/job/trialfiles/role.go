@@ -55,7 +55,7 @@ var roleRules = []rule[fileName, Role]{
 	{"named-data", hasWord("data", "dataset", "train", "test", "val", "valid", "features", "labels", "corpus"), Data},
 	{"in-folder-of-data", isInFolder("data", "dataset", "datasets", "downloads", "raw", "pretrained"), Data},
 	{"archive", hasExtension(".zip", ".tar", ".gz", ".tgz", ".bz2", ".xz", ".zst"), Data},
-	{"format-of-table", hasExtension(".csv", ".tsv", ".jsonl", ".parquet"), Table},
+	{"format-of-table", hasExtension(".csv", ".tsv", ".jsonl", ".parquet", ".json", ".txt", ".xlsx"), Table},
 	{"format-of-model", hasExtension(".pt", ".pth", ".ckpt", ".safetensors", ".keras", ".joblib"), Model},
 	{"any-other", nil, Unknown},
 }

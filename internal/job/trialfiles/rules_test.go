@@ -5,9 +5,6 @@ package trialfiles
 import (
 	"slices"
 	"testing"
-
-	"github.com/volley-batch/volley/internal/job/reads"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // checkRules takes the cases that each rule must decide, by its name.
@@ -56,79 +53,35 @@ func TestRoleRules(t *testing.T) {
 	checkRules(t, roleRules, cases)
 }
 
-func TestWriteRules(t *testing.T) {
+func TestSaveRules(t *testing.T) {
 	t.Parallel()
-	checkRules(t, writeRules, map[string][]Use{
-		"bookkeeping":                 {{Role: Bookkeeping, Replaced: 2}},
-		"updated-in-place":            {{Role: Table, Updated: true, Changed: true}},
-		"loaded-new-save":             {{Role: Save, ReadNew: true}},
-		"not-written":                 {{Role: Model, ReadOld: true}, {Role: Data, ReadNew: true}},
-		"configuration-not-read-back": {{Role: Configuration, Replaced: 1}},
-		"cache-or-download":           {{Missed: true, Replaced: 1}, {Role: Model, Missed: true, Changed: true}, {BesideDownload: true, Replaced: 1}},
-		"data":                        {{Role: Data, Replaced: 1}},
-		"replaced-by-python": {
-			{Replaced: 1},
-			{Missed: true, Replaced: 2},
-			{Role: Save, Missed: true, Replaced: 1},
-			{Role: TrainedModel, Missed: true, Replaced: 1},
-			{Role: Model, BesideDownload: true, Replaced: 1},
-			{Role: Configuration, Replaced: 1, ReadOwn: true},
+	checkRules(t, saveRules, map[string][]Use{
+		"bookkeeping-or-data":   {{Role: Bookkeeping, Replaced: 2}, {Role: Data, Replaced: 1, ReadBack: true}},
+		"not-written":           {{Role: Save, LoadedEarlierMS: 1}, {Role: Save, Updated: true, Changed: true}},
+		"written-and-read-back": {{Replaced: 1, ReadBack: true}, {Role: Table, Replaced: 1, ReadBack: true}},
+		"cache-or-download": {
+			{Missed: true, Replaced: 1},
+			{Role: Model, Missed: true, Changed: true},
+			{BesideDownload: true, Replaced: 1},
+			{Role: Save, Missed: true, Replaced: 1, MayFetch: true},
 		},
-		"changed-model":           {{Role: Model, Changed: true}},
-		"read-back-unasked":       {{Changed: true, ReadOwn: true, IsPythonAlone: true}},
-		"changed-named-file":      {{Changed: true, IsNamed: true}, {Changed: true, IsNamed: true, ReadOwn: true}},
-		"changed-in-named-folder": {{Changed: true}},
+		"replaced-again-and-again": {{Missed: true, Replaced: 2}},
+		"no-state-of-a-training":   {{Replaced: 1}, {Changed: true}, {Role: Table, Missed: true, Replaced: 2}, {Role: Configuration, Replaced: 1}},
+		"model-that-was-found":     {{Role: Model, Tested: true, Changed: true}},
+		"model-or-save":            {{Role: Model, Changed: true}, {Role: Save, Missed: true, Replaced: 1}, {Role: TrainedModel, Tested: true, Changed: true}},
 	})
 }
 
-func TestStartRules(t *testing.T) {
+func TestResumeRules(t *testing.T) {
 	t.Parallel()
-	checkRules(t, startRules, map[string][]Use{
-		"not-read":               {{Role: Save, Replaced: 1, ReadNew: true}},
-		"no-state-of-a-training": {{Role: Configuration, ReadOld: true, Replaced: 1}, {Role: Data, ReadOld: true, Tested: true}, {Role: Table, Opened: true, Changed: true}},
-		"appended-to":            {{ReadOld: true, Updated: true, Changed: true}},
-		"read-and-replaced":      {{ReadOld: true, Replaced: 1}, {Role: Model, ReadOld: true, Changed: true}},
-		"next-save-written":      {{Role: Save, ReadOld: true, HasSuccessor: true}},
-		"opened-and-changed":     {{Role: Model, Opened: true, Changed: true}},
-		"save-loaded-if-there":   {{Role: Save, ReadOld: true, Tested: true}, {Role: Save, Opened: true}},
-		"loaded":                 {{Role: Save, ReadOld: true}, {Role: Model, ReadOld: true, Tested: true}, {ReadOld: true, Tested: true}},
-		"plain-input":            {{ReadOld: true}, {Opened: true, Changed: true}},
-	})
-}
-
-func sumOf(flags uint32, trials uint64, job Job) sumCase {
-	return sumCase{job, &volleyv1.PathUse{Uses: flags, EntriesStamp: trials}}
-}
-
-func TestSharedRules(t *testing.T) {
-	t.Parallel()
-	ofSeveral := func(flags uint32) sumCase { return sumOf(flags, reads.Varies, Job{}) }
-	checkRules(t, sharedRules, map[string][]sumCase{
-		"inherited-with-equal-scores": {sumOf(inherited, StampOfTrial(nil), Job{CompareScores: func() Scores { return EqualScores }})},
-		"one-trial":                   {sumOf(saved, StampOfTrial(nil), Job{})},
-		"filled-once-for-all":         {ofSeveral(filled), ofSeveral(filled | probablySaved | loaded | otherBytes)},
-		"content-was-replaced":        {ofSeveral(touched | otherBytes), ofSeveral(saved | sameBytes | otherBytes)},
-		"content-was-kept":            {ofSeveral(saved | sameBytes)},
-		"saved-by-a-trial":            {ofSeveral(saved | filled), ofSeveral(saved | loaded), ofSeveral(probablySaved)},
-		"only-read-or-doubtful":       {ofSeveral(loaded), ofSeveral(touched)},
-	})
-}
-
-func TestOldSaveRules(t *testing.T) {
-	t.Parallel()
-	scored := func(scores Scores) Job { return Job{CompareScores: func() Scores { return scores }} }
-	saving := scored(DifferentScores)
-	saving.Spec = &volleyv1.JobSpec{Checkpoint: &volleyv1.Checkpoint{}}
-	one := StampOfTrial(nil)
-	checkRules(t, oldSaveRules, map[string][]sumCase{
-		"newer-than-the-job":         {sumOf(inherited, reads.Varies, Job{})},
-		"finished-save-of-any-point": {sumOf(resumed|unlabeled, one, Job{})},
-		"own-save-of-one-trial":      {sumOf(continued|unlabeled, one, Job{}), sumOf(resumed, one, Job{}), sumOf(continued|fromProject, one, Job{}), sumOf(continued, one, Job{IsOneTrial: true})},
-		"training-was-continued":     {sumOf(continued, reads.Varies, Job{}), sumOf(continued|fromProject, one, Job{IsOneTrial: true})},
-		"job-that-saves-has-resumed": {sumOf(resumed, reads.Varies, saving)},
-		"parameters-had-an-effect":   {sumOf(resumed, reads.Varies, scored(DifferentScores)), sumOf(consulted, reads.Varies, saving)},
-		"parameters-had-no-effect":   {sumOf(consulted, reads.Varies, scored(EqualScores))},
-		"resumed-without-scores":     {sumOf(resumed, reads.Varies, scored(FewScores))},
-		"may-be-an-input":            {sumOf(consulted, reads.Varies, scored(FewScores))},
+	checkRules(t, resumeRules, map[string][]Use{
+		"not-loaded":                   {{Role: Save, Replaced: 1, LoadedMeanwhileMS: 1}},
+		"loaded-if-there-and-replaced": {{LoadedEarlierMS: 1, Tested: true, Replaced: 2}, {Role: Model, LoadedEarlierMS: 1, Tested: true, Replaced: 1}},
+		"no-save":                      {{Role: Model, LoadedEarlierMS: 1, Replaced: 1}, {Role: Table, LoadedEarlierMS: 1, Tested: true, Replaced: 1}},
+		"save-was-replaced":            {{Role: Save, LoadedEarlierMS: 1, Changed: true, IsInCommand: true}},
+		"chosen-by-the-user":           {{Role: Save, LoadedEarlierMS: 1, HasSuccessor: true, IsInCommand: true}},
+		"next-save-written":            {{Role: Save, LoadedEarlierMS: 1, HasSuccessor: true}},
+		"job-that-saves-has-found-it":  {{Role: Save, LoadedEarlierMS: 1, Tested: true, HasCheckpoints: true}},
+		"input":                        {{Role: Save, LoadedEarlierMS: 1, Tested: true}},
 	})
 }

@@ -195,7 +195,8 @@ func (l *LastLines) split(groups []*volleyv1.FailureGroup) (rows []*Group) {
 		}
 		kind := Kind(g)
 		read := byKind[kind]
-		if !slices.ContainsFunc(read, func(g *Group) bool { return g.Line() != "" }) {
+		hasEndedWell := g.ExitCode != nil && g.GetExitCode() == 0 // then its last line is no error
+		if hasEndedWell || !slices.ContainsFunc(read, func(g *Group) bool { return g.Line() != "" }) {
 			rows = append(rows, &Group{Tasks: g, Kind: kind})
 			continue
 		}

@@ -24,7 +24,7 @@ var (
 		Name:         "outputs-clash",
 		Severity:     Warning,
 		Default:      Fail,
-		Meaning:      "Outputs of two tasks have the same place in `outputs.to`, which gets only the first.",
+		Meaning:      "Different outputs of two tasks have the same place in `outputs.to`, which gets only the first.",
 		Remedy:       "`volley get --to DIR` fetches all",
 		PythonRemedy: "job.outputs(to=DIR) fetches all",
 	})

@@ -19,7 +19,7 @@ var (
 		Name:      "node-data-differs",
 		Severity:  Warning,
 		Default:   Fail,
-		Meaning:   "A node had other data at a path than the submitter has.",
+		Meaning:   "A node has other data at a path than the submitter has, so no task starts there.",
 		Remedy:    "copy the data with `rsync -a` and run again, or name it by a relative path in the project, which is sent (a link will do)",
 		Separator: ": ",
 	})

@@ -6,8 +6,7 @@ package finding
 var (
 	InputChanged = define(topicRunning, &Kind{
 		Name:     "input-changed",
-		Severity: Warning,
-		Default:  Fail,
+		Severity: Critical,
 		Meaning:  "An input has changed after the submit, and a task may have read the new content. Its result is not reused.",
 	})
 	ProcessesLeftRunning = define(topicRunning, &Kind{
@@ -34,6 +33,6 @@ var (
 		Name:     "disk-full-during-task",
 		Severity: Warning,
 		Default:  Fail,
-		Meaning:  "A node's disk was full when a task ended, so its files may be incomplete or deleted. Free some space there, and run the task again.",
+		Meaning:  "A node's disk was full when a task that had written to it ended, so its files may be incomplete or deleted. Free some space there, and run the task again.",
 	})
 )

@@ -8,7 +8,7 @@ var (
 		Name:      "trials-share-file",
 		Severity:  Warning,
 		Default:   Fail,
-		Meaning:   "Several points of a sweep, or tasks of an array, save to one path outside their own directories. One may be scored with the model of another.",
+		Meaning:   "A point of a sweep, or a task of an array, has loaded a file to which another one saves, so it may be scored with the model of that one.",
 		Remedy:    "give each a path of its own, such as a relative one inside its directory, or one with its parameters in it",
 		Separator: ": ",
 	})
@@ -16,7 +16,7 @@ var (
 		Name:           "trials-start-from-save",
 		Severity:       Warning,
 		Default:        Fail,
-		Meaning:        "The tasks of a sweep, an array or a multi-node job have loaded a save that was there before, such as that of a run by hand. Ignore this kind if they should.",
+		Meaning:        "Tasks of a sweep or an array have continued one save that was there before, such as that of a run by hand.",
 		Remedy:         "to leave it out, name it in `outputs`, as in `outputs: [<outputs>]`",
 		CommandRemedy:  "to leave it out, add --set 'outputs=[<outputs>]'",
 		FunctionRemedy: "to leave it out, name it in outputs=[…]",

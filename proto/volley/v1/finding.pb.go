@@ -34,7 +34,7 @@ type Finding struct {
 	// What is wrong, and what to do. Each is one line without a full stop.
 	Text   string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
 	Remedy string `protobuf:"bytes,5,opt,name=remedy,proto3" json:"remedy,omitempty"`
-	// "info" for a hint, "warning", "critical" if a result or money may be lost,
+	// "info" for a hint, "warning", "critical" if somebody must act at once,
 	// or "error" if the job's WarningRules say so.
 	Severity string `protobuf:"bytes,6,opt,name=severity,proto3" json:"severity,omitempty"`
 	// Unset: it is about no place in a file.

@@ -151,7 +151,7 @@ type PathUse struct {
 	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	// Bit flags. 1: read; 2: looked for in vain; 4: listed; 8: searched for modules; 16: written;
 	// 32: asked for as a module; 64: a folder with too many used files to name; 128: opened, perhaps
-	// by a process that is no task; 256: run by Python. Higher ones make it a note: see package trialfiles.
+	// by a process that is no task; 256: run by Python. Higher ones are taken by stored notes.
 	Uses uint32 `protobuf:"varint,2,opt,name=uses,proto3" json:"uses,omitempty"`
 	// Of a path that is used in place: a hash of its size and modification time.
 	// 0: not known; 1: it does not exist; 2: tasks have seen different states.

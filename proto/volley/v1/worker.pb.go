@@ -2283,8 +2283,11 @@ type LeaseReport struct {
 	// One element for each of `reasons`, which may then repeat or be empty texts.
 	// Empty: the worker is older, and its texts are all that is known.
 	ReasonFindings []*ReasonFindings `protobuf:"bytes,1100,rep,name=reason_findings,json=reasonFindings,proto3" json:"reason_findings,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// What tasks have done with files that other tasks of the job can reach too.
+	// The leader compares them, and does not journal them.
+	SharedFiles   []*SharedFileUse `protobuf:"bytes,1210,rep,name=shared_files,json=sharedFiles,proto3" json:"shared_files,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LeaseReport) Reset() {
@@ -2576,6 +2579,140 @@ func (x *LeaseReport) GetReasonFindings() []*ReasonFindings {
 	return nil
 }
 
+func (x *LeaseReport) GetSharedFiles() []*SharedFileUse {
+	if x != nil {
+		return x.SharedFiles
+	}
+	return nil
+}
+
+// SharedFileUse says what one process of a trial has done with one file. Times
+// are Unix milliseconds.
+type SharedFileUse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The task or rank.
+	Index uint64 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	// Absolute and without links, or the name of an input of which each task has a copy.
+	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	// The machine whose disk has the file. Empty: a file server, or a copy.
+	Host string `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"`
+	// When the process ran.
+	BeganMs int64 `protobuf:"varint,4,opt,name=began_ms,json=beganMs,proto3" json:"began_ms,omitempty"`
+	EndedMs int64 `protobuf:"varint,5,opt,name=ended_ms,json=endedMs,proto3" json:"ended_ms,omitempty"`
+	// It keeps its own work there.
+	Saves bool `protobuf:"varint,6,opt,name=saves,proto3" json:"saves,omitempty"`
+	// The modification time of what it has loaded, if that was there at its
+	// start, and if that was written while it ran. 0: it has loaded none.
+	LoadedEarlierMs   int64 `protobuf:"varint,7,opt,name=loaded_earlier_ms,json=loadedEarlierMs,proto3" json:"loaded_earlier_ms,omitempty"`
+	LoadedMeanwhileMs int64 `protobuf:"varint,8,opt,name=loaded_meanwhile_ms,json=loadedMeanwhileMs,proto3" json:"loaded_meanwhile_ms,omitempty"`
+	// It has gone on from what was there, as a training does from its checkpoint.
+	Resumes bool `protobuf:"varint,9,opt,name=resumes,proto3" json:"resumes,omitempty"`
+	// It was seen to make the file once because that was not there: a cache or a download.
+	Fills         bool `protobuf:"varint,10,opt,name=fills,proto3" json:"fills,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SharedFileUse) Reset() {
+	*x = SharedFileUse{}
+	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SharedFileUse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SharedFileUse) ProtoMessage() {}
+
+func (x *SharedFileUse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SharedFileUse.ProtoReflect.Descriptor instead.
+func (*SharedFileUse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *SharedFileUse) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *SharedFileUse) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *SharedFileUse) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *SharedFileUse) GetBeganMs() int64 {
+	if x != nil {
+		return x.BeganMs
+	}
+	return 0
+}
+
+func (x *SharedFileUse) GetEndedMs() int64 {
+	if x != nil {
+		return x.EndedMs
+	}
+	return 0
+}
+
+func (x *SharedFileUse) GetSaves() bool {
+	if x != nil {
+		return x.Saves
+	}
+	return false
+}
+
+func (x *SharedFileUse) GetLoadedEarlierMs() int64 {
+	if x != nil {
+		return x.LoadedEarlierMs
+	}
+	return 0
+}
+
+func (x *SharedFileUse) GetLoadedMeanwhileMs() int64 {
+	if x != nil {
+		return x.LoadedMeanwhileMs
+	}
+	return 0
+}
+
+func (x *SharedFileUse) GetResumes() bool {
+	if x != nil {
+		return x.Resumes
+	}
+	return false
+}
+
+func (x *SharedFileUse) GetFills() bool {
+	if x != nil {
+		return x.Fills
+	}
+	return false
+}
+
 // RecordReport says which records of a task are done or have failed, since the
 // last report. A record is named by its offset among the records of the task.
 // Where each task has one record, offset k is that of task index + k.
@@ -2596,7 +2733,7 @@ type RecordReport struct {
 
 func (x *RecordReport) Reset() {
 	*x = RecordReport{}
-	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	mi := &file_volley_v1_worker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2608,7 +2745,7 @@ func (x *RecordReport) String() string {
 func (*RecordReport) ProtoMessage() {}
 
 func (x *RecordReport) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	mi := &file_volley_v1_worker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2621,7 +2758,7 @@ func (x *RecordReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordReport.ProtoReflect.Descriptor instead.
 func (*RecordReport) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RecordReport) GetIndex() uint64 {
@@ -2728,7 +2865,7 @@ type ConnectResponse struct {
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[21]
+	mi := &file_volley_v1_worker_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2740,7 +2877,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[21]
+	mi := &file_volley_v1_worker_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2753,7 +2890,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ConnectResponse) GetWelcome() *Welcome {
@@ -2957,7 +3094,7 @@ type RenewedCredentials struct {
 
 func (x *RenewedCredentials) Reset() {
 	*x = RenewedCredentials{}
-	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	mi := &file_volley_v1_worker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2969,7 +3106,7 @@ func (x *RenewedCredentials) String() string {
 func (*RenewedCredentials) ProtoMessage() {}
 
 func (x *RenewedCredentials) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	mi := &file_volley_v1_worker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2982,7 +3119,7 @@ func (x *RenewedCredentials) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewedCredentials.ProtoReflect.Descriptor instead.
 func (*RenewedCredentials) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RenewedCredentials) GetJob() uint64 {
@@ -3011,7 +3148,7 @@ type JobTimeout struct {
 
 func (x *JobTimeout) Reset() {
 	*x = JobTimeout{}
-	mi := &file_volley_v1_worker_proto_msgTypes[23]
+	mi := &file_volley_v1_worker_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3023,7 +3160,7 @@ func (x *JobTimeout) String() string {
 func (*JobTimeout) ProtoMessage() {}
 
 func (x *JobTimeout) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[23]
+	mi := &file_volley_v1_worker_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3036,7 +3173,7 @@ func (x *JobTimeout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobTimeout.ProtoReflect.Descriptor instead.
 func (*JobTimeout) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *JobTimeout) GetJob() uint64 {
@@ -3063,7 +3200,7 @@ type LimitList struct {
 
 func (x *LimitList) Reset() {
 	*x = LimitList{}
-	mi := &file_volley_v1_worker_proto_msgTypes[24]
+	mi := &file_volley_v1_worker_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3075,7 +3212,7 @@ func (x *LimitList) String() string {
 func (*LimitList) ProtoMessage() {}
 
 func (x *LimitList) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[24]
+	mi := &file_volley_v1_worker_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3088,7 +3225,7 @@ func (x *LimitList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitList.ProtoReflect.Descriptor instead.
 func (*LimitList) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *LimitList) GetLimits() []*Limit {
@@ -3110,7 +3247,7 @@ type Preemption struct {
 
 func (x *Preemption) Reset() {
 	*x = Preemption{}
-	mi := &file_volley_v1_worker_proto_msgTypes[25]
+	mi := &file_volley_v1_worker_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3122,7 +3259,7 @@ func (x *Preemption) String() string {
 func (*Preemption) ProtoMessage() {}
 
 func (x *Preemption) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[25]
+	mi := &file_volley_v1_worker_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3135,7 +3272,7 @@ func (x *Preemption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preemption.ProtoReflect.Descriptor instead.
 func (*Preemption) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Preemption) GetInMs() int64 {
@@ -3158,7 +3295,7 @@ type Revocations struct {
 
 func (x *Revocations) Reset() {
 	*x = Revocations{}
-	mi := &file_volley_v1_worker_proto_msgTypes[26]
+	mi := &file_volley_v1_worker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3170,7 +3307,7 @@ func (x *Revocations) String() string {
 func (*Revocations) ProtoMessage() {}
 
 func (x *Revocations) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[26]
+	mi := &file_volley_v1_worker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3183,7 +3320,7 @@ func (x *Revocations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocations.ProtoReflect.Descriptor instead.
 func (*Revocations) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Revocations) GetSerials() []string {
@@ -3211,7 +3348,7 @@ type RevokedName struct {
 
 func (x *RevokedName) Reset() {
 	*x = RevokedName{}
-	mi := &file_volley_v1_worker_proto_msgTypes[27]
+	mi := &file_volley_v1_worker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3223,7 +3360,7 @@ func (x *RevokedName) String() string {
 func (*RevokedName) ProtoMessage() {}
 
 func (x *RevokedName) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[27]
+	mi := &file_volley_v1_worker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3236,7 +3373,7 @@ func (x *RevokedName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedName.ProtoReflect.Descriptor instead.
 func (*RevokedName) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RevokedName) GetName() string {
@@ -3272,7 +3409,7 @@ type GangStart struct {
 
 func (x *GangStart) Reset() {
 	*x = GangStart{}
-	mi := &file_volley_v1_worker_proto_msgTypes[28]
+	mi := &file_volley_v1_worker_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3284,7 +3421,7 @@ func (x *GangStart) String() string {
 func (*GangStart) ProtoMessage() {}
 
 func (x *GangStart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[28]
+	mi := &file_volley_v1_worker_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3297,7 +3434,7 @@ func (x *GangStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangStart.ProtoReflect.Descriptor instead.
 func (*GangStart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GangStart) GetLeaseId() uint64 {
@@ -3349,7 +3486,7 @@ type GangNode struct {
 
 func (x *GangNode) Reset() {
 	*x = GangNode{}
-	mi := &file_volley_v1_worker_proto_msgTypes[29]
+	mi := &file_volley_v1_worker_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3361,7 +3498,7 @@ func (x *GangNode) String() string {
 func (*GangNode) ProtoMessage() {}
 
 func (x *GangNode) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[29]
+	mi := &file_volley_v1_worker_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3374,7 +3511,7 @@ func (x *GangNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangNode.ProtoReflect.Descriptor instead.
 func (*GangNode) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GangNode) GetWorker() string {
@@ -3415,7 +3552,7 @@ type GetBlockRequest struct {
 
 func (x *GetBlockRequest) Reset() {
 	*x = GetBlockRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[30]
+	mi := &file_volley_v1_worker_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3427,7 +3564,7 @@ func (x *GetBlockRequest) String() string {
 func (*GetBlockRequest) ProtoMessage() {}
 
 func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[30]
+	mi := &file_volley_v1_worker_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3440,7 +3577,7 @@ func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockRequest.ProtoReflect.Descriptor instead.
 func (*GetBlockRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetBlockRequest) GetSha256() []byte {
@@ -3460,7 +3597,7 @@ type GetBlockResponse struct {
 
 func (x *GetBlockResponse) Reset() {
 	*x = GetBlockResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[31]
+	mi := &file_volley_v1_worker_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3472,7 +3609,7 @@ func (x *GetBlockResponse) String() string {
 func (*GetBlockResponse) ProtoMessage() {}
 
 func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[31]
+	mi := &file_volley_v1_worker_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3485,7 +3622,7 @@ func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockResponse.ProtoReflect.Descriptor instead.
 func (*GetBlockResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetBlockResponse) GetData() []byte {
@@ -3509,7 +3646,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[32]
+	mi := &file_volley_v1_worker_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3521,7 +3658,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[32]
+	mi := &file_volley_v1_worker_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3534,7 +3671,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ExecRequest) GetStart() *ExecStart {
@@ -3583,7 +3720,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_volley_v1_worker_proto_msgTypes[33]
+	mi := &file_volley_v1_worker_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3595,7 +3732,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[33]
+	mi := &file_volley_v1_worker_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3608,7 +3745,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ExecStart) GetJob() uint64 {
@@ -3677,7 +3814,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[34]
+	mi := &file_volley_v1_worker_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3689,7 +3826,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[34]
+	mi := &file_volley_v1_worker_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3702,7 +3839,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ExecResponse) GetStdout() []byte {
@@ -3752,7 +3889,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_volley_v1_worker_proto_msgTypes[35]
+	mi := &file_volley_v1_worker_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3764,7 +3901,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[35]
+	mi := &file_volley_v1_worker_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3777,7 +3914,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ExecEnd) GetExitCode() uint32 {
@@ -3810,7 +3947,7 @@ type GossipSettings struct {
 
 func (x *GossipSettings) Reset() {
 	*x = GossipSettings{}
-	mi := &file_volley_v1_worker_proto_msgTypes[36]
+	mi := &file_volley_v1_worker_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3822,7 +3959,7 @@ func (x *GossipSettings) String() string {
 func (*GossipSettings) ProtoMessage() {}
 
 func (x *GossipSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[36]
+	mi := &file_volley_v1_worker_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3835,7 +3972,7 @@ func (x *GossipSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipSettings.ProtoReflect.Descriptor instead.
 func (*GossipSettings) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GossipSettings) GetRevision() uint64 {
@@ -3883,7 +4020,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_volley_v1_worker_proto_msgTypes[37]
+	mi := &file_volley_v1_worker_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3895,7 +4032,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[37]
+	mi := &file_volley_v1_worker_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3908,7 +4045,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Welcome) GetClusterId() string {
@@ -3970,7 +4107,7 @@ type WorkerJob struct {
 
 func (x *WorkerJob) Reset() {
 	*x = WorkerJob{}
-	mi := &file_volley_v1_worker_proto_msgTypes[38]
+	mi := &file_volley_v1_worker_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3982,7 +4119,7 @@ func (x *WorkerJob) String() string {
 func (*WorkerJob) ProtoMessage() {}
 
 func (x *WorkerJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[38]
+	mi := &file_volley_v1_worker_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3995,7 +4132,7 @@ func (x *WorkerJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerJob.ProtoReflect.Descriptor instead.
 func (*WorkerJob) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *WorkerJob) GetJob() uint64 {
@@ -4096,7 +4233,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_volley_v1_worker_proto_msgTypes[39]
+	mi := &file_volley_v1_worker_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4108,7 +4245,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[39]
+	mi := &file_volley_v1_worker_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4121,7 +4258,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Grant) GetLeaseId() uint64 {
@@ -4243,7 +4380,7 @@ type Gang struct {
 
 func (x *Gang) Reset() {
 	*x = Gang{}
-	mi := &file_volley_v1_worker_proto_msgTypes[40]
+	mi := &file_volley_v1_worker_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4255,7 +4392,7 @@ func (x *Gang) String() string {
 func (*Gang) ProtoMessage() {}
 
 func (x *Gang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[40]
+	mi := &file_volley_v1_worker_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4268,7 +4405,7 @@ func (x *Gang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gang.ProtoReflect.Descriptor instead.
 func (*Gang) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Gang) GetNodes() uint32 {
@@ -4304,7 +4441,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_volley_v1_worker_proto_msgTypes[41]
+	mi := &file_volley_v1_worker_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4316,7 +4453,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[41]
+	mi := &file_volley_v1_worker_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4329,7 +4466,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Revoke) GetLeaseId() uint64 {
@@ -4431,7 +4568,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[42]
+	mi := &file_volley_v1_worker_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4443,7 +4580,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[42]
+	mi := &file_volley_v1_worker_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4456,7 +4593,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *LogRequest) GetRequestId() uint64 {
@@ -4623,7 +4760,7 @@ type TaskOutput struct {
 
 func (x *TaskOutput) Reset() {
 	*x = TaskOutput{}
-	mi := &file_volley_v1_worker_proto_msgTypes[43]
+	mi := &file_volley_v1_worker_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4635,7 +4772,7 @@ func (x *TaskOutput) String() string {
 func (*TaskOutput) ProtoMessage() {}
 
 func (x *TaskOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[43]
+	mi := &file_volley_v1_worker_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4648,7 +4785,7 @@ func (x *TaskOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskOutput.ProtoReflect.Descriptor instead.
 func (*TaskOutput) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *TaskOutput) GetStream() LogStream {
@@ -4701,7 +4838,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_volley_v1_worker_proto_msgTypes[44]
+	mi := &file_volley_v1_worker_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4713,7 +4850,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[44]
+	mi := &file_volley_v1_worker_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4726,7 +4863,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *LogChunk) GetRequestId() uint64 {
@@ -4962,8 +5099,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x05bills\x18\xd0\x05 \x01(\v2\x15.volley.v1.BillReportB\x04\x80\xd3\x18\n" +
 	"R\x05bills\"F\n" +
 	"\x0eReasonFindings\x124\n" +
-	"\bfindings\x18\x01 \x03(\v2\x12.volley.v1.FindingB\x04\x80\xd3\x18\vR\bfindings\"\xc2\n" +
-	"\n" +
+	"\bfindings\x18\x01 \x03(\v2\x12.volley.v1.FindingB\x04\x80\xd3\x18\vR\bfindings\"\x86\v\n" +
 	"\vLeaseReport\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x1a\n" +
 	"\bfinished\x18\x02 \x03(\x04R\bfinished\x12\x19\n" +
@@ -5007,7 +5143,20 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x05reads\x18\xe2\x04 \x01(\v2\x10.volley.v1.ReadsB\x04\x80\xd3\x18\tR\x05reads\x12=\n" +
 	"\vstage_times\x18\x9c\x04 \x01(\v2\x15.volley.v1.StageTimesB\x04\x80\xd3\x18\tR\n" +
 	"stageTimes\x12I\n" +
-	"\x0freason_findings\x18\xcc\b \x03(\v2\x19.volley.v1.ReasonFindingsB\x04\x80\xd3\x18\vR\x0ereasonFindings\"\x98\x01\n" +
+	"\x0freason_findings\x18\xcc\b \x03(\v2\x19.volley.v1.ReasonFindingsB\x04\x80\xd3\x18\vR\x0ereasonFindings\x12B\n" +
+	"\fshared_files\x18\xba\t \x03(\v2\x18.volley.v1.SharedFileUseB\x04\x80\xd3\x18\fR\vsharedFiles\"\xe1\x02\n" +
+	"\rSharedFileUse\x12\x1a\n" +
+	"\x05index\x18\x01 \x01(\x04B\x04\x80\xd3\x18\fR\x05index\x12\x18\n" +
+	"\x04path\x18\x02 \x01(\tB\x04\x80\xd3\x18\fR\x04path\x12\x18\n" +
+	"\x04host\x18\x03 \x01(\tB\x04\x80\xd3\x18\fR\x04host\x12\x1f\n" +
+	"\bbegan_ms\x18\x04 \x01(\x03B\x04\x80\xd3\x18\fR\abeganMs\x12\x1f\n" +
+	"\bended_ms\x18\x05 \x01(\x03B\x04\x80\xd3\x18\fR\aendedMs\x12\x1a\n" +
+	"\x05saves\x18\x06 \x01(\bB\x04\x80\xd3\x18\fR\x05saves\x120\n" +
+	"\x11loaded_earlier_ms\x18\a \x01(\x03B\x04\x80\xd3\x18\fR\x0floadedEarlierMs\x124\n" +
+	"\x13loaded_meanwhile_ms\x18\b \x01(\x03B\x04\x80\xd3\x18\fR\x11loadedMeanwhileMs\x12\x1e\n" +
+	"\aresumes\x18\t \x01(\bB\x04\x80\xd3\x18\fR\aresumes\x12\x1a\n" +
+	"\x05fills\x18\n" +
+	" \x01(\bB\x04\x80\xd3\x18\fR\x05fills\"\x98\x01\n" +
 	"\fRecordReport\x12\x1a\n" +
 	"\x05index\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\x05index\x12\x18\n" +
 	"\x04done\x18\x02 \x03(\x04B\x04\x80\xd3\x18\aR\x04done\x12\x1c\n" +
@@ -5239,7 +5388,7 @@ func file_volley_v1_worker_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_worker_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_volley_v1_worker_proto_goTypes = []any{
 	(DeviceHealth)(0),          // 0: volley.v1.DeviceHealth
 	(Outcome)(0),               // 1: volley.v1.Outcome
@@ -5263,162 +5412,164 @@ var file_volley_v1_worker_proto_goTypes = []any{
 	(*Report)(nil),             // 19: volley.v1.Report
 	(*ReasonFindings)(nil),     // 20: volley.v1.ReasonFindings
 	(*LeaseReport)(nil),        // 21: volley.v1.LeaseReport
-	(*RecordReport)(nil),       // 22: volley.v1.RecordReport
-	(*ConnectResponse)(nil),    // 23: volley.v1.ConnectResponse
-	(*RenewedCredentials)(nil), // 24: volley.v1.RenewedCredentials
-	(*JobTimeout)(nil),         // 25: volley.v1.JobTimeout
-	(*LimitList)(nil),          // 26: volley.v1.LimitList
-	(*Preemption)(nil),         // 27: volley.v1.Preemption
-	(*Revocations)(nil),        // 28: volley.v1.Revocations
-	(*RevokedName)(nil),        // 29: volley.v1.RevokedName
-	(*GangStart)(nil),          // 30: volley.v1.GangStart
-	(*GangNode)(nil),           // 31: volley.v1.GangNode
-	(*GetBlockRequest)(nil),    // 32: volley.v1.GetBlockRequest
-	(*GetBlockResponse)(nil),   // 33: volley.v1.GetBlockResponse
-	(*ExecRequest)(nil),        // 34: volley.v1.ExecRequest
-	(*ExecStart)(nil),          // 35: volley.v1.ExecStart
-	(*ExecResponse)(nil),       // 36: volley.v1.ExecResponse
-	(*ExecEnd)(nil),            // 37: volley.v1.ExecEnd
-	(*GossipSettings)(nil),     // 38: volley.v1.GossipSettings
-	(*Welcome)(nil),            // 39: volley.v1.Welcome
-	(*WorkerJob)(nil),          // 40: volley.v1.WorkerJob
-	(*Grant)(nil),              // 41: volley.v1.Grant
-	(*Gang)(nil),               // 42: volley.v1.Gang
-	(*Revoke)(nil),             // 43: volley.v1.Revoke
-	(*LogRequest)(nil),         // 44: volley.v1.LogRequest
-	(*TaskOutput)(nil),         // 45: volley.v1.TaskOutput
-	(*LogChunk)(nil),           // 46: volley.v1.LogChunk
-	(*PermitRequest)(nil),      // 47: volley.v1.PermitRequest
-	(*DiskShortage)(nil),       // 48: volley.v1.DiskShortage
-	(*NodeImages)(nil),         // 49: volley.v1.NodeImages
-	(*HistoryUpdate)(nil),      // 50: volley.v1.HistoryUpdate
-	(*TaskWaits)(nil),          // 51: volley.v1.TaskWaits
-	(*NodeAccounts)(nil),       // 52: volley.v1.NodeAccounts
-	(*TaskSilences)(nil),       // 53: volley.v1.TaskSilences
-	(*JobLoad)(nil),            // 54: volley.v1.JobLoad
-	(*Resources)(nil),          // 55: volley.v1.Resources
-	(*Label)(nil),              // 56: volley.v1.Label
-	(*InterruptedAttempt)(nil), // 57: volley.v1.InterruptedAttempt
-	(*ImageSupport)(nil),       // 58: volley.v1.ImageSupport
-	(*NodeLogin)(nil),          // 59: volley.v1.NodeLogin
-	(*BillReport)(nil),         // 60: volley.v1.BillReport
-	(*Finding)(nil),            // 61: volley.v1.Finding
-	(*PostponedTasks)(nil),     // 62: volley.v1.PostponedTasks
-	(*Reads)(nil),              // 63: volley.v1.Reads
-	(*StageTimes)(nil),         // 64: volley.v1.StageTimes
-	(*PermitResponse)(nil),     // 65: volley.v1.PermitResponse
-	(*ImageSource)(nil),        // 66: volley.v1.ImageSource
-	(*ImagePull)(nil),          // 67: volley.v1.ImagePull
-	(*WantedAccounts)(nil),     // 68: volley.v1.WantedAccounts
-	(*Pauses)(nil),             // 69: volley.v1.Pauses
-	(*TaskSize)(nil),           // 70: volley.v1.TaskSize
-	(*Limit)(nil),              // 71: volley.v1.Limit
-	(*EnvVar)(nil),             // 72: volley.v1.EnvVar
-	(*JobSpec)(nil),            // 73: volley.v1.JobSpec
-	(*AddedRecord)(nil),        // 74: volley.v1.AddedRecord
-	(LogStream)(0),             // 75: volley.v1.LogStream
-	(*LogQuery)(nil),           // 76: volley.v1.LogQuery
-	(*RereadRequest)(nil),      // 77: volley.v1.RereadRequest
-	(*LeftFilesQuery)(nil),     // 78: volley.v1.LeftFilesQuery
-	(*StacksQuery)(nil),        // 79: volley.v1.StacksQuery
-	(RefusalReason)(0),         // 80: volley.v1.RefusalReason
+	(*SharedFileUse)(nil),      // 22: volley.v1.SharedFileUse
+	(*RecordReport)(nil),       // 23: volley.v1.RecordReport
+	(*ConnectResponse)(nil),    // 24: volley.v1.ConnectResponse
+	(*RenewedCredentials)(nil), // 25: volley.v1.RenewedCredentials
+	(*JobTimeout)(nil),         // 26: volley.v1.JobTimeout
+	(*LimitList)(nil),          // 27: volley.v1.LimitList
+	(*Preemption)(nil),         // 28: volley.v1.Preemption
+	(*Revocations)(nil),        // 29: volley.v1.Revocations
+	(*RevokedName)(nil),        // 30: volley.v1.RevokedName
+	(*GangStart)(nil),          // 31: volley.v1.GangStart
+	(*GangNode)(nil),           // 32: volley.v1.GangNode
+	(*GetBlockRequest)(nil),    // 33: volley.v1.GetBlockRequest
+	(*GetBlockResponse)(nil),   // 34: volley.v1.GetBlockResponse
+	(*ExecRequest)(nil),        // 35: volley.v1.ExecRequest
+	(*ExecStart)(nil),          // 36: volley.v1.ExecStart
+	(*ExecResponse)(nil),       // 37: volley.v1.ExecResponse
+	(*ExecEnd)(nil),            // 38: volley.v1.ExecEnd
+	(*GossipSettings)(nil),     // 39: volley.v1.GossipSettings
+	(*Welcome)(nil),            // 40: volley.v1.Welcome
+	(*WorkerJob)(nil),          // 41: volley.v1.WorkerJob
+	(*Grant)(nil),              // 42: volley.v1.Grant
+	(*Gang)(nil),               // 43: volley.v1.Gang
+	(*Revoke)(nil),             // 44: volley.v1.Revoke
+	(*LogRequest)(nil),         // 45: volley.v1.LogRequest
+	(*TaskOutput)(nil),         // 46: volley.v1.TaskOutput
+	(*LogChunk)(nil),           // 47: volley.v1.LogChunk
+	(*PermitRequest)(nil),      // 48: volley.v1.PermitRequest
+	(*DiskShortage)(nil),       // 49: volley.v1.DiskShortage
+	(*NodeImages)(nil),         // 50: volley.v1.NodeImages
+	(*HistoryUpdate)(nil),      // 51: volley.v1.HistoryUpdate
+	(*TaskWaits)(nil),          // 52: volley.v1.TaskWaits
+	(*NodeAccounts)(nil),       // 53: volley.v1.NodeAccounts
+	(*TaskSilences)(nil),       // 54: volley.v1.TaskSilences
+	(*JobLoad)(nil),            // 55: volley.v1.JobLoad
+	(*Resources)(nil),          // 56: volley.v1.Resources
+	(*Label)(nil),              // 57: volley.v1.Label
+	(*InterruptedAttempt)(nil), // 58: volley.v1.InterruptedAttempt
+	(*ImageSupport)(nil),       // 59: volley.v1.ImageSupport
+	(*NodeLogin)(nil),          // 60: volley.v1.NodeLogin
+	(*BillReport)(nil),         // 61: volley.v1.BillReport
+	(*Finding)(nil),            // 62: volley.v1.Finding
+	(*PostponedTasks)(nil),     // 63: volley.v1.PostponedTasks
+	(*Reads)(nil),              // 64: volley.v1.Reads
+	(*StageTimes)(nil),         // 65: volley.v1.StageTimes
+	(*PermitResponse)(nil),     // 66: volley.v1.PermitResponse
+	(*ImageSource)(nil),        // 67: volley.v1.ImageSource
+	(*ImagePull)(nil),          // 68: volley.v1.ImagePull
+	(*WantedAccounts)(nil),     // 69: volley.v1.WantedAccounts
+	(*Pauses)(nil),             // 70: volley.v1.Pauses
+	(*TaskSize)(nil),           // 71: volley.v1.TaskSize
+	(*Limit)(nil),              // 72: volley.v1.Limit
+	(*EnvVar)(nil),             // 73: volley.v1.EnvVar
+	(*JobSpec)(nil),            // 74: volley.v1.JobSpec
+	(*AddedRecord)(nil),        // 75: volley.v1.AddedRecord
+	(LogStream)(0),             // 76: volley.v1.LogStream
+	(*LogQuery)(nil),           // 77: volley.v1.LogQuery
+	(*RereadRequest)(nil),      // 78: volley.v1.RereadRequest
+	(*LeftFilesQuery)(nil),     // 79: volley.v1.LeftFilesQuery
+	(*StacksQuery)(nil),        // 80: volley.v1.StacksQuery
+	(RefusalReason)(0),         // 81: volley.v1.RefusalReason
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
 	17, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
 	19, // 1: volley.v1.ConnectRequest.report:type_name -> volley.v1.Report
-	46, // 2: volley.v1.ConnectRequest.logs:type_name -> volley.v1.LogChunk
+	47, // 2: volley.v1.ConnectRequest.logs:type_name -> volley.v1.LogChunk
 	12, // 3: volley.v1.ConnectRequest.samples:type_name -> volley.v1.DeviceSamples
 	11, // 4: volley.v1.ConnectRequest.device_events:type_name -> volley.v1.DeviceEvent
 	16, // 5: volley.v1.ConnectRequest.gang_ready:type_name -> volley.v1.GangReady
 	14, // 6: volley.v1.ConnectRequest.task_samples:type_name -> volley.v1.TaskSamples
-	47, // 7: volley.v1.ConnectRequest.permits:type_name -> volley.v1.PermitRequest
+	48, // 7: volley.v1.ConnectRequest.permits:type_name -> volley.v1.PermitRequest
 	7,  // 8: volley.v1.ConnectRequest.lease_uses:type_name -> volley.v1.LeaseUse
 	6,  // 9: volley.v1.ConnectRequest.machine:type_name -> volley.v1.Machine
-	48, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
+	49, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
 	3,  // 11: volley.v1.ConnectRequest.disk_room:type_name -> volley.v1.DiskRoom
 	5,  // 12: volley.v1.ConnectRequest.left_jobs:type_name -> volley.v1.JobList
-	49, // 13: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
-	50, // 14: volley.v1.ConnectRequest.live_histories:type_name -> volley.v1.HistoryUpdate
-	51, // 15: volley.v1.ConnectRequest.waits:type_name -> volley.v1.TaskWaits
-	52, // 16: volley.v1.ConnectRequest.unix_accounts:type_name -> volley.v1.NodeAccounts
-	53, // 17: volley.v1.ConnectRequest.silences:type_name -> volley.v1.TaskSilences
+	50, // 13: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
+	51, // 14: volley.v1.ConnectRequest.live_histories:type_name -> volley.v1.HistoryUpdate
+	52, // 15: volley.v1.ConnectRequest.waits:type_name -> volley.v1.TaskWaits
+	53, // 16: volley.v1.ConnectRequest.unix_accounts:type_name -> volley.v1.NodeAccounts
+	54, // 17: volley.v1.ConnectRequest.silences:type_name -> volley.v1.TaskSilences
 	8,  // 18: volley.v1.ConnectRequest.cpu_loans:type_name -> volley.v1.CpuLoan
 	10, // 19: volley.v1.ConnectRequest.foreign_uses:type_name -> volley.v1.ForeignUse
-	54, // 20: volley.v1.ConnectRequest.job_loads:type_name -> volley.v1.JobLoad
+	55, // 20: volley.v1.ConnectRequest.job_loads:type_name -> volley.v1.JobLoad
 	4,  // 21: volley.v1.DiskRoom.fillers:type_name -> volley.v1.DiskFiller
 	0,  // 22: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
 	0,  // 23: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
 	13, // 24: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
 	15, // 25: volley.v1.TaskSamples.interim_result:type_name -> volley.v1.InterimResult
-	30, // 26: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
-	55, // 27: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
-	56, // 28: volley.v1.Hello.labels:type_name -> volley.v1.Label
+	31, // 26: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
+	56, // 27: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
+	57, // 28: volley.v1.Hello.labels:type_name -> volley.v1.Label
 	18, // 29: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
-	57, // 30: volley.v1.Hello.interrupted:type_name -> volley.v1.InterruptedAttempt
+	58, // 30: volley.v1.Hello.interrupted:type_name -> volley.v1.InterruptedAttempt
 	9,  // 31: volley.v1.Hello.devices:type_name -> volley.v1.Device
 	10, // 32: volley.v1.Hello.foreign_uses:type_name -> volley.v1.ForeignUse
 	6,  // 33: volley.v1.Hello.machine:type_name -> volley.v1.Machine
-	58, // 34: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
-	59, // 35: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
+	59, // 34: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
+	60, // 35: volley.v1.Hello.login:type_name -> volley.v1.NodeLogin
 	21, // 36: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
-	60, // 37: volley.v1.Report.bills:type_name -> volley.v1.BillReport
-	61, // 38: volley.v1.ReasonFindings.findings:type_name -> volley.v1.Finding
-	57, // 39: volley.v1.LeaseReport.interrupted:type_name -> volley.v1.InterruptedAttempt
-	22, // 40: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
-	50, // 41: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
-	62, // 42: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
-	63, // 43: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
-	64, // 44: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
+	61, // 37: volley.v1.Report.bills:type_name -> volley.v1.BillReport
+	62, // 38: volley.v1.ReasonFindings.findings:type_name -> volley.v1.Finding
+	58, // 39: volley.v1.LeaseReport.interrupted:type_name -> volley.v1.InterruptedAttempt
+	23, // 40: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
+	51, // 41: volley.v1.LeaseReport.histories:type_name -> volley.v1.HistoryUpdate
+	63, // 42: volley.v1.LeaseReport.postponed:type_name -> volley.v1.PostponedTasks
+	64, // 43: volley.v1.LeaseReport.reads:type_name -> volley.v1.Reads
+	65, // 44: volley.v1.LeaseReport.stage_times:type_name -> volley.v1.StageTimes
 	20, // 45: volley.v1.LeaseReport.reason_findings:type_name -> volley.v1.ReasonFindings
-	39, // 46: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
-	40, // 47: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
-	41, // 48: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
-	43, // 49: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
-	44, // 50: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
-	38, // 51: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
-	30, // 52: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
-	28, // 53: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
-	65, // 54: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
-	27, // 55: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
-	5,  // 56: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
-	66, // 57: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
-	67, // 58: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
-	68, // 59: volley.v1.ConnectResponse.wanted_accounts:type_name -> volley.v1.WantedAccounts
-	69, // 60: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
-	26, // 61: volley.v1.ConnectResponse.limits:type_name -> volley.v1.LimitList
-	25, // 62: volley.v1.ConnectResponse.job_timeouts:type_name -> volley.v1.JobTimeout
-	24, // 63: volley.v1.ConnectResponse.renewed_credentials:type_name -> volley.v1.RenewedCredentials
-	70, // 64: volley.v1.ConnectResponse.task_sizes:type_name -> volley.v1.TaskSize
-	71, // 65: volley.v1.LimitList.limits:type_name -> volley.v1.Limit
-	29, // 66: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
-	31, // 67: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
-	35, // 68: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
-	72, // 69: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
-	37, // 70: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
-	73, // 71: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
-	72, // 72: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
-	42, // 73: volley.v1.Grant.gang:type_name -> volley.v1.Gang
-	22, // 74: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
-	74, // 75: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
-	75, // 76: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
-	75, // 77: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	76, // 78: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
-	77, // 79: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
-	78, // 80: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
-	79, // 81: volley.v1.LogRequest.stacks:type_name -> volley.v1.StacksQuery
-	75, // 82: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	80, // 83: volley.v1.LogChunk.error_reason:type_name -> volley.v1.RefusalReason
-	2,  // 84: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	34, // 85: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	32, // 86: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	23, // 87: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	36, // 88: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	33, // 89: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	87, // [87:90] is the sub-list for method output_type
-	84, // [84:87] is the sub-list for method input_type
-	84, // [84:84] is the sub-list for extension type_name
-	84, // [84:84] is the sub-list for extension extendee
-	0,  // [0:84] is the sub-list for field type_name
+	22, // 46: volley.v1.LeaseReport.shared_files:type_name -> volley.v1.SharedFileUse
+	40, // 47: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
+	41, // 48: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
+	42, // 49: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
+	44, // 50: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
+	45, // 51: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
+	39, // 52: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
+	31, // 53: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
+	29, // 54: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
+	66, // 55: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
+	28, // 56: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
+	5,  // 57: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
+	67, // 58: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
+	68, // 59: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
+	69, // 60: volley.v1.ConnectResponse.wanted_accounts:type_name -> volley.v1.WantedAccounts
+	70, // 61: volley.v1.ConnectResponse.pauses:type_name -> volley.v1.Pauses
+	27, // 62: volley.v1.ConnectResponse.limits:type_name -> volley.v1.LimitList
+	26, // 63: volley.v1.ConnectResponse.job_timeouts:type_name -> volley.v1.JobTimeout
+	25, // 64: volley.v1.ConnectResponse.renewed_credentials:type_name -> volley.v1.RenewedCredentials
+	71, // 65: volley.v1.ConnectResponse.task_sizes:type_name -> volley.v1.TaskSize
+	72, // 66: volley.v1.LimitList.limits:type_name -> volley.v1.Limit
+	30, // 67: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
+	32, // 68: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
+	36, // 69: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
+	73, // 70: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
+	38, // 71: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
+	74, // 72: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
+	73, // 73: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
+	43, // 74: volley.v1.Grant.gang:type_name -> volley.v1.Gang
+	23, // 75: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
+	75, // 76: volley.v1.Grant.added_records:type_name -> volley.v1.AddedRecord
+	76, // 77: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
+	76, // 78: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
+	77, // 79: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
+	78, // 80: volley.v1.LogRequest.reread:type_name -> volley.v1.RereadRequest
+	79, // 81: volley.v1.LogRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	80, // 82: volley.v1.LogRequest.stacks:type_name -> volley.v1.StacksQuery
+	76, // 83: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	81, // 84: volley.v1.LogChunk.error_reason:type_name -> volley.v1.RefusalReason
+	2,  // 85: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	35, // 86: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	33, // 87: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	24, // 88: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	37, // 89: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	34, // 90: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	88, // [88:91] is the sub-list for method output_type
+	85, // [85:88] is the sub-list for method input_type
+	85, // [85:85] is the sub-list for extension type_name
+	85, // [85:85] is the sub-list for extension extendee
+	0,  // [0:85] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -5449,15 +5600,15 @@ func file_volley_v1_worker_proto_init() {
 	file_volley_v1_worker_proto_msgTypes[7].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[13].OneofWrappers = []any{}
 	file_volley_v1_worker_proto_msgTypes[15].OneofWrappers = []any{}
-	file_volley_v1_worker_proto_msgTypes[21].OneofWrappers = []any{}
-	file_volley_v1_worker_proto_msgTypes[38].OneofWrappers = []any{}
+	file_volley_v1_worker_proto_msgTypes[22].OneofWrappers = []any{}
+	file_volley_v1_worker_proto_msgTypes[39].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_worker_proto_rawDesc), len(file_volley_v1_worker_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   45,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

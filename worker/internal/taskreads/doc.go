@@ -18,9 +18,9 @@
 // kind of environment. A process that reads an original all the same is reported by [Observer.OriginalReads]. The hook
 // sees such reads. For a Python that may have run without it, all modules count that the client has found importable.
 //
-// The first processes of a sweep, an array or a multi-node job also leave notes for package trialfiles (trial_watch.go).
-// Neither source sees a shell or torch.save write outside the task's directory. So when such a process ends, the worker
-// looks at what has changed in the places that it names (named_places.go). That does not tell who has changed it.
+// The processes of a sweep or an array are also described for package trialfiles (trial_watch.go). Neither source sees a
+// shell or torch.save use a file outside the task's directory. So when such a process ends, the worker looks at what has
+// changed in the places that it names (named_places.go), and the time of the last access tells whether that was read.
 //
 // Whatever keeps a source from seeing all becomes a gap in the record, and never fails a task.
 //

@@ -31,6 +31,8 @@ const (
 	recordWritten    = "w"
 	recordReplaced   = "o" // a file was truncated, or another renamed to it
 	recordRepeated   = "O" // and once more
+	recordReread     = "R" // one that the process had missed or replaced was opened
+	recordFetched    = "f" // a connection was opened, or a file copied
 	recordUpdated    = "a" // one was opened for writing with its content, as to append
 	recordUnasked    = "u" // the next miss of this path is not the program's own question
 	recordModule     = "i"

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -42,9 +41,7 @@ type namedPlaces struct {
 	trial  Trial
 	// ownValues are the values of its parameters that are no numbers.
 	ownValues []string
-	// ownNumbers are the numbers in all values, without their signs.
-	ownNumbers []float64
-	scripts    map[string]bool // by absolute path
+	scripts   map[string]bool // by absolute path
 
 	// words has the names of files and folders in all those texts.
 	words     map[string]bool
@@ -57,7 +54,6 @@ func newNamedPlaces(job *Recorder, trial Trial) *namedPlaces {
 		if text := filepath.Base(value.String()); strings.ContainsFunc(text, unicode.IsLetter) {
 			p.ownValues = append(p.ownValues, strings.ToLower(strings.TrimSuffix(text, filepath.Ext(text))))
 		}
-		p.ownNumbers = append(p.ownNumbers, listNumbers(filepath.Base(value.String()))...)
 	}
 	return p
 }
@@ -70,7 +66,7 @@ func (p *namedPlaces) addScript(abs string) {
 	}
 }
 
-// findChanged returns changed files by their paths without links, and whether the texts have their names. more are
+// findChanged returns the changed files, without links, to which the names in the texts lead from a place. more are
 // further places. Those for which isOwn holds are left out.
 func (p *namedPlaces) findChanged(more []string, isOwn func(abs string) bool, isChanged func(fs.FileInfo) bool) map[string]bool {
 	found := map[string]bool{}
@@ -87,7 +83,7 @@ func (p *namedPlaces) findChanged(more []string, isOwn func(abs string) bool, is
 		case err != nil:
 		case info.IsDir():
 			for _, abs := range p.listChangedIn(real, maxDepth, isChanged) {
-				found[abs] = found[abs] || p.words[filepath.Base(abs)]
+				found[abs] = true
 			}
 		case isChanged(info):
 			files = append(files, real)
@@ -170,7 +166,7 @@ func (p *namedPlaces) listChangedIn(dir string, depth int, isChanged func(fs.Fil
 		case err != nil || strings.HasPrefix(name, "."):
 		case p.isNamedAfterPoint(name) && (e.IsDir() || isChanged(info)):
 			return nil // then so are the files of the other points
-		case !p.words[name] && looksGenerated(name):
+		case !p.words[name]:
 		case e.IsDir() && depth > 0:
 			files = append(files, p.listChangedIn(filepath.Join(dir, name), depth-1, isChanged)...)
 		case info.Mode().IsRegular() && isChanged(info):
@@ -210,19 +206,23 @@ func (p *namedPlaces) isNamedAfterPoint(name string) bool {
 	})
 }
 
-// lacksParameters reports whether the process has parameters, and a path has the value of none.
-func (p *namedPlaces) lacksParameters(name string) bool {
-	hasParameters := len(p.ownValues)+len(p.ownNumbers) > 0
-	hasNumber := slices.ContainsFunc(listNumbers(name), func(n float64) bool { return slices.Contains(p.ownNumbers, n) })
-	return hasParameters && !hasNumber && !p.isNamedAfterPoint(name)
+// isInCommand reports whether an argument has the name of a file, or that of its folder.
+func (p *namedPlaces) isInCommand(abs string) bool {
+	words := p.listWordsOfCommand()
+	return slices.Contains(words, filepath.Base(abs)) || slices.Contains(words, filepath.Base(filepath.Dir(abs)))
+}
+
+func (p *namedPlaces) listWordsOfCommand() []string {
+	arguments := p.trial.Command[min(1, len(p.trial.Command)):]
+	return strings.FieldsFunc(strings.Join(arguments, " "), func(r rune) bool { return r == '/' || isOutsidePath(r) })
 }
 
 // revealFolders takes the dot from the hidden folders of a path that the arguments name. The user has chosen those, and no library.
 func (p *namedPlaces) revealFolders(name string) string {
-	if !strings.Contains("/"+name, "/.") || len(p.trial.Command) == 0 {
+	if !strings.Contains("/"+name, "/.") {
 		return name
 	}
-	named := strings.FieldsFunc(strings.Join(p.trial.Command[1:], " "), func(r rune) bool { return r == '/' || isOutsidePath(r) })
+	named := p.listWordsOfCommand()
 	parts := strings.Split(name, "/")
 	for i, part := range parts {
 		if part != ".." && slices.Contains(named, part) {
@@ -232,17 +232,6 @@ func (p *namedPlaces) revealFolders(name string) string {
 	return strings.Join(parts, "/")
 }
 
-var numberRE = regexp.MustCompile(`\d+(\.\d+)?(e[-+]?\d+)?`)
-
-func listNumbers(text string) (numbers []float64) {
-	for _, match := range numberRE.FindAllString(text, -1) {
-		if n, err := strconv.ParseFloat(match, 64); err == nil {
-			numbers = append(numbers, n)
-		}
-	}
-	return numbers
-}
-
 func isNumber(word string) bool {
 	_, err := strconv.ParseFloat(word, 64)
 	return err == nil
@@ -250,12 +239,6 @@ func isNumber(word string) bool {
 
 func splitAtPunctuation(text string) []string {
 	return strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
-}
-
-// looksGenerated is true for a name with a parameter's number, an index, a time or a random part.
-func looksGenerated(name string) bool {
-	stem := strings.TrimSuffix(name, ".h5")
-	return strings.HasPrefix(name, "tmp") || strings.ContainsFunc(stem, unicode.IsDigit)
 }
 
 // openWithoutWaiting does not block on a pipe that a task has put in the place of a file.

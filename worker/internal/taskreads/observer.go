@@ -4,6 +4,7 @@ package taskreads
 
 import (
 	"context"
+	"math"
 	"os"
 	"path"
 	"path/filepath"
@@ -39,6 +40,8 @@ type Observer struct {
 	libraryLog hookLog
 	// warning is what the hook has found since the last TakeWarning; nil: nothing.
 	warning *volleyv1.Finding
+	// sharedFiles is what trials have done since the last TakeSharedFiles.
+	sharedFiles []*volleyv1.SharedFileUse
 }
 
 // Environment is that of a process which is about to start.
@@ -84,7 +87,7 @@ func (o *Observer) Begin(dir string, hasNewFolders bool, env Environment) {
 func (o *Observer) BeginTrial(describe func() Trial) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.job.trials.admitProcess() {
+	if o.job.trialsWithoutSaves.Add(1) <= maxTrialsWithoutSaves {
 		o.trial = newTrialWatch(o.job, o.dir, describe())
 	}
 }
@@ -138,11 +141,24 @@ func (o *Observer) endTrial() {
 		name, isCopy := o.nameOf(abs, at)
 		return name == "" || isCopy
 	}
-	var notes []*volleyv1.PathUse
-	o.job.Rights.Try(func() { notes = trial.listNotes(isOwn, at.isBesideTask) })
-	for _, sum := range o.job.trials.add(notes) {
-		o.job.addNote(sum)
+	var uses []*volleyv1.SharedFileUse
+	o.job.Rights.Try(func() { uses = trial.listUses(isOwn, at.isBesideTask) })
+	o.sharedFiles = append(o.sharedFiles, uses...)
+	if slices.ContainsFunc(uses, func(u *volleyv1.SharedFileUse) bool { return u.GetSaves() || u.GetResumes() }) {
+		o.job.trialsWithoutSaves.Store(math.MinInt64)
 	}
+}
+
+// TakeSharedFiles returns, once, what the trials up to the last End have done with files that other trials can reach.
+func (o *Observer) TakeSharedFiles() []*volleyv1.SharedFileUse {
+	if o == nil {
+		return nil
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	uses := o.sharedFiles
+	o.sharedFiles = nil
+	return uses
 }
 
 // Record returns Recorder.Record, with all that a running process has done so far.
@@ -245,7 +261,6 @@ func (o *Observer) collectUses(goesOn bool) {
 		o.addOpen(event, opened)
 		o.trial.noteOpen(event)
 	}
-	o.trial.notePrograms(o.hasHook && o.job.isPythonAlone())
 	if !goesOn {
 		o.job.Rights.Try(func() { o.lookups.addToRecord(o.job) })
 		o.originals.removeLinks()
@@ -280,7 +295,7 @@ func (o *Observer) readHookLog() bool {
 		o.originals.noteRecord(record)
 		o.trial.noteRecord(record)
 		switch record.kind {
-		case recordLinked, recordGPULibrary, recordReplaced, recordRepeated, recordUpdated, recordUnasked:
+		case recordLinked, recordGPULibrary, recordReplaced, recordRepeated, recordUpdated, recordUnasked, recordReread, recordFetched:
 		case recordOneNode:
 			o.warning = finding.LauncherConflict.New("torchrun", "torchrun has --standalone or --nnodes=1, so each node runs a training of its own")
 		case recordStarted:

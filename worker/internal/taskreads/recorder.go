@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -60,7 +61,10 @@ type Recorder struct {
 	subfolders []string
 	beganAt    time.Time
 	original   *originalProject // may be nil
-	trials     trialNotes
+	// trialsWithoutSaves counts the processes that are looked at as trials. It is negative once one has saved to a shared file.
+	trialsWithoutSaves atomic.Int64
+	// inputFiles has the regular files among the inputs, by name.
+	inputFiles func() map[string]*volleyv1.Input
 
 	mu       sync.Mutex
 	uses     map[string]*volleyv1.PathUse
@@ -112,6 +116,7 @@ func NewRecorder(spec *volleyv1.JobSpec) *Recorder {
 		return isWatched || !liesInWatched
 	})
 	r.original = findOriginalProject(spec)
+	r.inputFiles = sync.OnceValue(func() map[string]*volleyv1.Input { return indexInputFiles(spec) })
 	r.beganAt = time.Now().Add(-fileClockTick)
 	return r
 }
@@ -167,13 +172,6 @@ func (r *Recorder) Record() *volleyv1.Reads {
 		r.record = &volleyv1.Reads{Paths: r.record.GetPaths(), Gaps: r.record.GetGaps(), NodeFacts: r.Node.Facts()}
 	}
 	return r.record
-}
-
-// addNote appends a note of package trialfiles to the record.
-func (r *Recorder) addNote(note *volleyv1.PathUse) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.record = &volleyv1.Reads{Paths: append(r.record.GetPaths(), note), Gaps: r.record.GetGaps()}
 }
 
 // The methods below are called under mu.

@@ -10,15 +10,17 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 	"unicode"
 	"unicode/utf8"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/volley-batch/volley/internal/data/environment"
 	"github.com/volley-batch/volley/internal/job/provenance"
 	"github.com/volley-batch/volley/internal/job/trialfiles"
+	"github.com/volley-batch/volley/internal/sys/netfs"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -27,13 +29,20 @@ const (
 	// maxWatchedFiles bounds the paths of one process that are looked at. Saves and models have as much room again, since
 	// they come after the data.
 	maxWatchedFiles = 512
+	// maxTrialsWithoutSaves are looked at for a job on one node. Its trials behave alike, and a million short ones must not pay.
+	maxTrialsWithoutSaves = 64
+	// maxSharedFiles bounds the uses that one process reports.
+	maxSharedFiles = 32
 	// maxClockSkew is how much earlier than it happened a file server may date a write that Python has told of.
 	maxClockSkew = time.Minute
 )
 
+// fetchers are the programs with which Python code gets files that it lacks.
+var fetchers = []string{"sh", "bash", "curl", "wget", "aws", "gsutil", "gcloud", "rsync", "scp", "cp", "tar", "unzip"}
+
 // Trial describes a process that is about to start.
 type Trial struct {
-	// Index tells trials without parameters apart.
+	// Index is that of the task or rank in its lease.
 	Index uint64
 	// Point is only used during the call that gets it.
 	Point sharding.Point
@@ -46,14 +55,15 @@ type Trial struct {
 type trialWatch struct {
 	job     *Recorder
 	dir     [2]string // where the process has started: see withRealPath
-	stamp   uint64
+	index   uint64
 	beganAt time.Time
 	places  *namedPlaces
 
 	files map[string]*watchedFile // by absolute path, as the process has spelled it
 	// folders are those that Python has made or asked for.
-	folders       map[string]bool
-	isPythonAlone bool
+	folders map[string]bool
+	// hasConnectedOrCopied is about Python itself, and hasStartedFetcher about one of fetchers.
+	hasConnectedOrCopied, hasStartedFetcher bool
 	// climbed has the paths that the process has spelled with ".." from its directory.
 	climbed map[string]bool
 }
@@ -64,15 +74,20 @@ type watchedFile struct {
 	// input is nil unless the file has come with the project.
 	input     *volleyv1.Input
 	isUnasked bool // see recordUnasked
+	// isWrittenFirst: it was replaced before it was known.
+	isWrittenFirst bool
+	// isLoadedAsSent: the process has read the content that has come with the project.
+	isLoadedAsSent bool
+}
+
+// isKnown reports whether the process has looked for the file or has read it.
+func (f *watchedFile) isKnown() bool {
+	return f.Missed || f.Tested || max(f.LoadedEarlierMS, f.LoadedMeanwhileMS) > 0
 }
 
 func newTrialWatch(job *Recorder, dir string, trial Trial) *trialWatch {
-	identity := strconv.AppendUint(nil, trial.Index, 10)
-	if trial.Point.Len() > 0 {
-		identity = trial.Point.AppendJSON(nil)
-	}
 	return &trialWatch{
-		job: job, dir: withRealPath(dir), stamp: trialfiles.StampOfTrial(identity), beganAt: time.Now(),
+		job: job, dir: withRealPath(dir), index: trial.Index, beganAt: time.Now(),
 		places: newNamedPlaces(job, trial), files: map[string]*watchedFile{}, folders: map[string]bool{}, climbed: map[string]bool{},
 	}
 }
@@ -102,7 +117,7 @@ func (w *trialWatch) shortNameOf(abs string) string {
 
 func (w *trialWatch) roleOf(abs string) trialfiles.Role {
 	name := w.shortNameOf(abs)
-	isWorkers := name == "results.json" || strings.HasPrefix(path.Base(abs), ".")
+	isWorkers := name == "results.json" || strings.HasPrefix(path.Base(abs), ".") || strings.HasPrefix(name, path.Dir(functionProgram)+"/")
 	if isWorkers {
 		return trialfiles.Bookkeeping
 	}
@@ -118,13 +133,18 @@ func (w *trialWatch) fileAt(abs string) *watchedFile {
 	if role == trialfiles.Bookkeeping || (len(w.files) >= maxWatchedFiles && role < trialfiles.Model) {
 		return nil
 	}
-	f := &watchedFile{Use: trialfiles.Use{Role: role, IsNamed: true}, input: w.job.trials.inputNamed(w.job.spec, w.nameOf(abs))}
+	f := &watchedFile{Use: trialfiles.Use{Role: role}, input: w.job.inputFiles()[w.nameOf(abs)]}
 	w.files[abs] = f
 	return f
 }
 
 func (w *trialWatch) noteRecord(record hookRecord) {
-	if w == nil || !path.IsAbs(record.name) {
+	if w == nil {
+		return
+	}
+	w.hasConnectedOrCopied = w.hasConnectedOrCopied || record.kind == recordFetched
+	w.hasStartedFetcher = w.hasStartedFetcher || (record.kind == recordForeign && slices.Contains(fetchers, record.name))
+	if !path.IsAbs(record.name) {
 		return
 	}
 	abs := filepath.Clean(record.name)
@@ -136,7 +156,7 @@ func (w *trialWatch) noteRecord(record hookRecord) {
 		if len(w.folders) < maxWatchedFiles {
 			w.folders[abs] = true
 		}
-	case recordRead, recordTested, recordMissed, recordUnasked, recordReplaced, recordRepeated, recordUpdated:
+	case recordRead, recordReread, recordTested, recordMissed, recordUnasked, recordReplaced, recordRepeated, recordUpdated:
 		if f := w.fileAt(abs); f != nil {
 			w.addRecord(f, record)
 		}
@@ -150,40 +170,34 @@ func (w *trialWatch) addRecord(f *watchedFile, record hookRecord) {
 	case recordMissed:
 		f.Missed = f.Missed || (!f.isUnasked && f.Replaced == 0)
 	case recordTested:
-		f.Tested = f.Tested || (!f.ReadOld && !f.ReadNew)
+		f.Tested = f.Tested || (!f.isKnown() && f.Replaced == 0)
 	case recordReplaced:
+		f.isWrittenFirst = f.isWrittenFirst || !f.isKnown()
 		f.Replaced = max(f.Replaced, 1) // each rank or helper of a trial may write it once
 	case recordRepeated:
 		f.Replaced = 2
 	case recordUpdated:
 		f.Updated = true
-	case recordRead:
+	case recordRead, recordReread:
 		modified := time.Unix(0, record.modified)
-		isOld := modified.Before(w.job.beganAt)
-		if in := f.input; in != nil && in.GetModifiedMs() != 0 { // a checkpoint may have brought another version
-			isOld = w.isAsSent(in, record.size, modified)
+		f.ReadBack = f.ReadBack || f.isWrittenFirst
+		switch {
+		case f.Replaced > 0, f.Missed:
+			f.LoadedMeanwhileMS = modified.UnixMilli()
+		case f.input != nil && w.isAsSent(f.input, record.size, modified):
+			f.LoadedEarlierMS = modified.UnixMilli()
+			f.isLoadedAsSent = true
+		case modified.Before(w.beganAt):
+			f.LoadedEarlierMS = modified.UnixMilli()
+		default:
+			f.LoadedMeanwhileMS = modified.UnixMilli()
 		}
-		f.ReadOld = f.ReadOld || isOld
-		f.ReadNew = f.ReadNew || !isOld
-		f.ReadOwn = f.ReadOwn || (!isOld && w.isWhileRunning(modified))
 	}
 }
 
 func (w *trialWatch) noteOpen(event openEvent) {
-	if w == nil || event.isFolder || !w.job.inputs[event.name] {
-		return
-	}
-	abs := filepath.Join(w.dir[1], event.name)
-	w.places.addScript(abs)
-	if f := w.fileAt(abs); f != nil {
-		f.Opened = true
-	}
-}
-
-// notePrograms is told whether the hook has seen all programs so far.
-func (w *trialWatch) notePrograms(isPythonAlone bool) {
-	if w != nil {
-		w.isPythonAlone = isPythonAlone
+	if w != nil && !event.isFolder && w.job.inputs[event.name] {
+		w.places.addScript(filepath.Join(w.dir[1], event.name))
 	}
 }
 
@@ -197,10 +211,11 @@ func (w *trialWatch) isAsSent(in *volleyv1.Input, size int64, modified time.Time
 	return size == in.GetSize() && (modified.UnixMilli() == in.GetModifiedMs() || isDatedBack)
 }
 
-// listNotes is called with the rights of the task when the process has ended. The notes about saves and models come first.
-// isOwn reports whether a path without links is the task's or the worker's, and isBesideTask whether it is in the job's
-// folder on the worker but outside the task's.
-func (w *trialWatch) listNotes(isOwn, isBesideTask func(abs string) bool) (notes []*volleyv1.PathUse) {
+// listUses is called with the rights of the task when the process has ended. Saves and models come first. isOwn reports
+// whether a path without links is the task's or the worker's, and isBesideTask whether it is in the job's folder on the
+// worker but outside the task's.
+func (w *trialWatch) listUses(isOwn, isBesideTask func(abs string) bool) (uses []*volleyv1.SharedFileUse) {
+	endedAt := time.Now()
 	w.addChangedFiles(isOwn)
 	w.relateFiles()
 	paths := slices.SortedFunc(maps.Keys(w.files), func(a, b string) int {
@@ -211,42 +226,35 @@ func (w *trialWatch) listNotes(isOwn, isBesideTask func(abs string) bool) (notes
 		if info == nil || !utf8.ValidString(abs+real) {
 			continue // such as a temporary file, or /dev/null
 		}
-		use := w.completeUse(w.files[abs], real, info)
-		use.LacksParameters = w.places.lacksParameters(w.shortNameOf(abs))
-		if note := trialfiles.StartNote(w.nameOf(abs), w.stamp, use); note != nil && (use.IsInput || !isOwn(real)) {
-			notes = append(notes, note)
-		}
-		// An empty file is a lock or a mark, unless another trial has just truncated it.
-		isMark := info.Size() == 0 && use.Role < trialfiles.Model
-		isShared := !isOwn(real) || (w.climbed[abs] && isBesideTask(real))
-		if !isShared || isMark || trialfiles.WriteNote(real, w.stamp, use) == nil {
+		use := w.completeUse(abs, real, info).Report()
+		switch isShared := !isOwn(real) || (w.climbed[abs] && isBesideTask(real)); {
+		case use == nil:
+			continue
+		case isShared:
+			use.Path = real
+			use.Host = hostOf(real)
+		case w.files[abs].isLoadedAsSent && use.GetResumes():
+			use.Path = w.nameOf(abs)
+		default:
 			continue
 		}
-		if use.Changed {
-			use.Rewrite = w.job.trials.compareContent(w, real, info, use.Replaced == 0)
+		use.Index = w.index
+		use.BeganMs = w.beganAt.UnixMilli()
+		use.EndedMs = endedAt.UnixMilli()
+		if uses = append(uses, use); len(uses) == maxSharedFiles {
+			break
 		}
-		notes = append(notes, trialfiles.WriteNote(real, w.stamp, use))
 	}
-	return append(notes, w.listInherited(isOwn)...)
+	return uses
 }
 
-// listInherited returns notes about the saves of earlier trials that a program which tells nothing names, and has left as they were.
-func (w *trialWatch) listInherited(isOwn func(abs string) bool) (notes []*volleyv1.PathUse) {
-	if w.isPythonAlone || !w.job.trials.hasContents() {
-		return nil
+// hostOf returns SharedFileUse.host.
+func hostOf(abs string) string {
+	if netfs.Holds(abs) {
+		return ""
 	}
-	isOfJob := func(info fs.FileInfo) bool { return changeTime(info).After(w.job.beganAt.Add(-fileClockTick)) }
-	for real, isNamed := range w.places.findChanged(nil, isOwn, isOfJob) {
-		left, isLeft := w.job.trials.contentBefore(w, real)
-		if !isNamed || !isLeft || left.trial == w.stamp {
-			continue
-		}
-		_, info := statRegular(real)
-		if info != nil && left.version == versionOf(info) && w.roleOf(real) >= trialfiles.TrainedModel {
-			notes = append(notes, trialfiles.InheritedNote(real, w.stamp))
-		}
-	}
-	return notes
+	host, _ := os.Hostname() // without a name, it counts as a file server
+	return host
 }
 
 // addChangedFiles adds what has changed in the places that the process names.
@@ -259,12 +267,9 @@ func (w *trialWatch) addChangedFiles(isOwn func(abs string) bool) {
 		}
 	}
 	isChanged := func(info fs.FileInfo) bool { return w.isWhileRunning(changeTime(info)) }
-	for abs, isNamed := range w.places.findChanged(slices.Sorted(maps.Keys(w.folders)), isOwn, isChanged) {
-		if known[abs] || w.files[abs] != nil {
-			continue
-		}
-		if f := w.fileAt(abs); f != nil {
-			f.IsNamed = isNamed
+	for abs := range w.places.findChanged(slices.Sorted(maps.Keys(w.folders)), isOwn, isChanged) {
+		if !known[abs] {
+			w.fileAt(abs)
 		}
 	}
 }
@@ -288,22 +293,39 @@ func (w *trialWatch) relateFiles() {
 }
 
 // completeUse adds what the state of a file tells. real is its path without links.
-func (w *trialWatch) completeUse(f *watchedFile, real string, info fs.FileInfo) trialfiles.Use {
+func (w *trialWatch) completeUse(abs, real string, info fs.FileInfo) trialfiles.Use {
+	f := w.files[abs]
 	use := f.Use
-	use.IsInput = f.input != nil
-	use.IsPythonAlone = w.isPythonAlone
-	isToldByPython := use.ReadOld || use.ReadNew || use.Replaced > 0
-	use.Opened = use.Opened && !isToldByPython && !w.isPythonAlone
+	use.MayFetch = w.hasStartedFetcher || (w.hasConnectedOrCopied && use.Replaced > 0)
+	use.IsInCommand = w.places.isInCommand(abs)
+	use.HasCheckpoints = w.job.spec.GetCheckpoint() != nil
 	changed := changeTime(info)
-	if in := f.input; in != nil && in.GetModifiedMs() != 0 { // a copy is as new as its task
-		use.Changed = w.isWhileRunning(changed) && !w.isAsSent(in, info.Size(), info.ModTime())
-	} else {
-		use.Changed = w.isWhileRunning(changed) && !w.job.trials.wasLeftBefore(w, real, info)
+	isUnchangedCopy := f.input != nil && w.isAsSent(f.input, info.Size(), info.ModTime()) // a copy is as new as its task
+	isAsLoaded := info.ModTime().UnixMilli() == use.LoadedEarlierMS
+	use.Changed = w.isWhileRunning(changed) && !isUnchangedCopy && !isAsLoaded
+	if use.Changed && use.LoadedMeanwhileMS == 0 && wasReadSinceChange(real) {
+		use.LoadedMeanwhileMS = info.ModTime().UnixMilli()
 	}
 	if changed.Before(w.beganAt.Add(-maxClockSkew)) { // the open has failed, or the task has a /tmp of its own
 		use.Replaced = 0
 	}
 	return use
+}
+
+// wasReadSinceChange reports whether any program has read the present content, if the file system keeps track of that.
+func wasReadSinceChange(abs string) bool {
+	var stat unix.Stat_t
+	return unix.Stat(abs, &stat) == nil && stat.Atim.Nano() > stat.Mtim.Nano()
+}
+
+func indexInputFiles(spec *volleyv1.JobSpec) map[string]*volleyv1.Input {
+	files := map[string]*volleyv1.Input{}
+	for _, in := range spec.GetInputs() {
+		if !in.GetDirectory() && !in.GetArchive() {
+			files[sharding.InputName(in)] = in
+		}
+	}
+	return files
 }
 
 // statRegular returns the path of a regular file without links, and its state. That is nil for anything else.

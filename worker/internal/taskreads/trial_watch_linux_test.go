@@ -7,12 +7,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/volley-batch/volley/internal/job/reads"
 	"github.com/volley-batch/volley/internal/job/trialfiles"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -28,7 +26,7 @@ def native_save(path: str) -> None:
     c.write(c.creat(path.encode(), 0o600), own.encode(), len(own))
 `
 
-// runTwoTrials returns the subjects of the warnings, without their folders. Trials that overlap are on two nodes, and
+// runTwoTrials returns the files of the verdicts, without their folders. Trials that overlap have two workers, and
 // both begin before the first process and end after the second. $SCRATCH is a folder that they share, and so is the link `out`.
 func runTwoTrials(t *testing.T, files map[string]string, overlap bool) (subjects []string) {
 	t.Helper()
@@ -43,7 +41,7 @@ func runTwoTrials(t *testing.T, files map[string]string, overlap bool) (subjects
 	var runs []func()
 	for index := range uint64(2) {
 		k := newTask(t, files, command...)
-		k.spec.Space = &volleyv1.Space{Kind: &volleyv1.Space_Array{Array: 2}}
+		k.spec.Space = &volleyv1.Space{Kind: &volleyv1.Space_Sweep{Sweep: &volleyv1.Sweep{}}}
 		for _, in := range k.spec.Inputs {
 			in.Size = int64(len(files[in.Path]))
 			in.ModifiedMs = sent.UnixMilli()
@@ -74,16 +72,16 @@ func runTwoTrials(t *testing.T, files map[string]string, overlap bool) (subjects
 	for _, run := range runs {
 		run()
 	}
-	var records []*volleyv1.Reads
+	judge := trialfiles.NewJudge(job.spec)
 	for _, o := range observers {
 		o.End()
-		records = append(records, o.Record())
+		for _, use := range o.TakeSharedFiles() {
+			for _, v := range judge.Add(trialfiles.Attempt{Trial: use.GetIndex()}, use) {
+				subjects = append(subjects, filepath.Base(v.Finding.GetSubject()))
+			}
+		}
 	}
-	noScores := func() trialfiles.Scores { return trialfiles.FewScores }
-	for _, f := range trialfiles.Warnings(trialfiles.Job{Spec: job.spec, CompareScores: noScores}, records) {
-		subjects = append(subjects, filepath.Base(f.GetSubject()))
-	}
-	return subjects
+	return slices.Compact(subjects)
 }
 
 //test:system
@@ -92,31 +90,43 @@ func TestFilesOfTrials(t *testing.T) {
 	for name, tt := range map[string]struct {
 		python, shell string
 		// old are the project's other files.
-		old, want []string
+		old []string
+		// want is the file that spoils trials. With ifOverlapping it spoils none that run in turn.
+		want          string
+		ifOverlapping bool
 	}{
-		"open":           {python: `save(scratch + "/a.bin")`, want: []string{"a.bin"}},
-		"rename":         {python: `save(scratch + "/" + own); os.replace(scratch + "/" + own, scratch + "/a.bin")`, want: []string{"a.bin"}},
-		"shutil":         {python: `save("a"); shutil.copy("a", scratch + "/a.bin")`, want: []string{"a.bin"}},
-		"link":           {python: `pathlib.Path("out/a.bin").resolve().write_text(own)`, want: []string{"a.bin"}},
-		"native, loaded": {python: `native_save(scratch + "/best.pt"); open(scratch + "/best.pt")`, want: []string{"best.pt"}},
-		"native, folder": {python: `os.makedirs(scratch + "/7", exist_ok=True); native_save(scratch + "/7/best.pt")`, want: []string{"best.pt"}},
-		"second resumes": {python: `p = scratch + "/last.pt"; open(p) if os.path.exists(p) else save(p)`, want: []string{"last.pt"}},
-		"shell":          {shell: `d=$SCRATCH/run; mkdir -p $d; echo $OWN > $d/best.pt`, want: []string{"best.pt"}},
-		"own paths":      {python: `save("best.pt"); native_save(f"{scratch}/best{own}.pt"); save(tempfile.mkstemp(dir=scratch)[1])`},
-		"own in a shell": {shell: `mkdir $SCRATCH/$OWN; echo $OWN | tee best.pt $SCRATCH/$OWN/best.pt $SCRATCH/best-$OWN.pt`},
-		"shell appends":  {shell: `echo $OWN >> $SCRATCH/all.txt; echo $OWN > /dev/null; [ -f $SCRATCH/a.bin ] || echo a > $SCRATCH/a.bin`},
+		"read back": {python: `save(scratch + "/a.bin"); open(scratch + "/a.bin")`, want: "a.bin", ifOverlapping: true},
+		"rename": {
+			python: `save(scratch + "/" + own); os.replace(scratch + "/" + own, scratch + "/preds.csv"); open(scratch + "/preds.csv")`,
+			want:   "preds.csv", ifOverlapping: true,
+		},
+		"link":           {python: `pathlib.Path("out/a.bin").write_text(own); open("out/a.bin")`, want: "a.bin", ifOverlapping: true},
+		"native, loaded": {python: `native_save(scratch + "/best.pt"); open(scratch + "/best.pt")`, want: "best.pt", ifOverlapping: true},
+		"second resumes": {python: `p = scratch + "/last.pt"; open(p) if os.path.exists(p) else save(p)`, want: "last.pt"},
+		"each epoch":     {python: `p = scratch + "/run.pkl"; os.path.exists(p) and open(p); save(p); save(p)`, want: "run.pkl"},
+		"shell": {
+			shell: `d=$SCRATCH/run; mkdir -p $d; echo $OWN > $SCRATCH/run/best.pt; touch -a -d tomorrow $d/best.pt`,
+			want:  "best.pt", ifOverlapping: true,
+		},
+		"never loaded":   {python: `save(scratch + "/best.pt"); native_save(scratch + "/last.pt")`},
+		"own paths":      {python: `save("best.pt"); p = f"{scratch}/best{own}.pt"; native_save(p); open(p); save(tempfile.mkstemp(dir=scratch)[1])`},
+		"own in a shell": {shell: `mkdir $SCRATCH/$OWN; echo $OWN | tee best.pt $SCRATCH/$OWN/best.pt $SCRATCH/best-$OWN.pt; cat $SCRATCH/$OWN/best.pt`},
+		"shell appends":  {shell: `echo $OWN >> $SCRATCH/all.txt; cat $SCRATCH/all.txt; [ -f $SCRATCH/a.bin ] || echo a > $SCRATCH/a.bin`},
 		"made to share": {python: `
 save(scratch + "/all.txt", mode="a"), save(scratch + "/run.lock"), save(scratch + "/mutex", ""), save(os.devnull)
-save(scratch + "/config.json"), save(scratch + "/mnist.zip", "digits")
+save(scratch + "/config.json"), save(scratch + "/mnist.zip", "digits"), open(scratch + "/mnist.zip")
 if not os.path.exists(scratch + "/model.pt"): save(scratch + "/model.pt")
 open(scratch + "/model.pt")
+if not os.path.exists(scratch + "/summary.json"): save(scratch + "/summary.json", "")
+save(scratch + "/summary.json", open(scratch + "/summary.json").read() + own)
 sqlite3.connect(scratch + "/store").execute(f"create table t{own} (x)")`},
+		"fetched checkpoint": {python: `save("a"); p = scratch + "/checkpoint.pth"; os.path.exists(p) or shutil.copyfile("a", p); open(p)`},
 
-		"save is continued":     {python: `open("run.pkl"); save("run.pkl")`, old: []string{"run.pkl"}, want: []string{"run.pkl"}},
-		"natively continued":    {python: `open("model.pt"); native_save("model.pt")`, old: []string{"model.pt"}, want: []string{"model.pt"}},
-		"next epoch is saved":   {python: `open("epoch9.pt"); save("epoch10.pt")`, old: []string{"epoch9.pt"}, want: []string{"epoch9.pt"}},
-		"save is complete":      {python: `os.path.exists("last.pt") and open("last.pt")`, old: []string{"last.pt"}, want: []string{"last.pt"}},
-		"shell resumes":         {shell: `cat last.txt`, old: []string{"last.txt"}, want: []string{"last.txt"}},
+		"save is continued":     {python: `os.path.exists("run.pkl") and open("run.pkl"); save("run.pkl"); save("run.pkl")`, old: []string{"run.pkl"}, want: "run.pkl"},
+		"natively continued":    {python: `open("last.pt"); native_save("last.pt")`, old: []string{"last.pt"}, want: "last.pt"},
+		"next epoch is saved":   {python: `open("epoch9.pt"); save("epoch10.pt")`, old: []string{"epoch9.pt"}, want: "epoch9.pt"},
+		"save is evaluated":     {python: `os.path.exists("last.pt") and open("last.pt")`, old: []string{"last.pt"}},
+		"model is fine-tuned":   {python: `open("model.pt"); native_save("model.pt")`, old: []string{"model.pt"}},
 		"save is only replaced": {python: `native_save("last.pt"); open("last.pt")`, old: []string{"last.pt"}},
 		"inputs": {
 			python: `os.path.exists("model.pt") and open("model.pt"); open("train.pkl"); open("config.json"); save("config.json")`,
@@ -133,23 +143,15 @@ sqlite3.connect(scratch + "/store").execute(f"create table t{own} (x)")`},
 				files[name] = "old"
 			}
 			for _, overlap := range []bool{false, true} {
-				if got := runTwoTrials(t, files, overlap); !slices.Equal(got, tt.want) {
-					t.Errorf("overlap %t: warnings about %q, want %q", overlap, got, tt.want)
+				want := tt.want
+				if tt.ifOverlapping && !overlap {
+					want = ""
+				}
+				if got := strings.Join(runTwoTrials(t, files, overlap), " "); got != want {
+					t.Errorf("overlap %t: verdicts about %q, want %q", overlap, got, want)
 				}
 			}
 		})
-	}
-}
-
-func TestContentDecidesForTrialsInARow(t *testing.T) {
-	t.Parallel()
-	for script, want := range map[string][]string{
-		`echo same > $SCRATCH/model.pt`:                      nil,
-		`seq $((OWN + 5)) $((OWN * 9 + 5)) > $SCRATCH/a.txt`: {"a.txt"},
-	} {
-		if got := runTwoTrials(t, map[string]string{"main.sh": script}, false); !slices.Equal(got, want) {
-			t.Errorf("%s: warnings about %q, want %q", script, got, want)
-		}
 	}
 }
 
@@ -159,7 +161,8 @@ func TestFilesOfOtherPointsAreLeftOut(t *testing.T) {
 	dir := withRealPath(k.dir)[1]
 	k.spec.Provenance.Watched = []*volleyv1.WatchedPath{{Path: dir + "/b/last-0.2.pt", Tasks: []uint64{1, 1}}}
 	for command, want := range map[string][]string{
-		"--out=$D":                           {dir + "/b/adamant.pt", dir + "/b/best.pt"},
+		"--out=$D b best.pt":                 {dir + "/b/best.pt"},
+		"--out=$D best.pt":                   nil,
 		"$D/a/adam/best.pt $D/a/sgd/best.pt": {dir + "/a/adam/best.pt"},
 		"$UNSET" + dir:                       nil,
 	} {
@@ -169,19 +172,5 @@ func TestFilesOfOtherPointsAreLeftOut(t *testing.T) {
 		if got := slices.Sorted(maps.Keys(found)); !slices.Equal(got, want) {
 			t.Errorf("%s: found %q, want %q", command, got, want)
 		}
-	}
-}
-
-func TestNotesOfOwnPathsLeaveRoomForSharedOnes(t *testing.T) {
-	t.Parallel()
-	var notes trialNotes
-	sent := &volleyv1.Reads{}
-	for trial := range maxTrialProcesses {
-		stamp := trialfiles.StampOfTrial([]byte{byte(trial)})
-		path := "/s/" + strconv.Itoa(min(trial, maxTrialProcesses-2))
-		sent.Paths = append(sent.Paths, notes.add([]*volleyv1.PathUse{trialfiles.WriteNote(path, stamp, trialfiles.Use{Replaced: 1})})...)
-	}
-	if len(sent.Paths) != maxSingleNotes+1 || sent.Paths[maxSingleNotes].GetEntriesStamp() != reads.Varies {
-		t.Errorf("sent %v", sent)
 	}
 }

@@ -44,7 +44,7 @@ class Log:
             os.truncate(self.path, 0)  # the worker takes a log without its header for a gap
 
     def add(self, kind: str, name: str, has_state: bool = False) -> None:
-        if kind in "oau" and len(self.records) >= MAX_RECORDS_WITH_DETAILS:
+        if kind in "oauR" and len(self.records) >= MAX_RECORDS_WITH_DETAILS:
             return
         if len(self.records) >= MAX_RECORDS:
             kind, name, has_state = "x", "", False
@@ -53,6 +53,8 @@ class Log:
             kind = "O"
             key = kind, name
         known = self.records.get(key)
+        if kind == "r" and (("o", name) in self.records or (known or b"").startswith(b"m")):
+            self.add("R", name, has_state)
         if known is not None and not (kind == "r" and known.startswith(b"t")):
             return
         size = modified = 0
@@ -63,6 +65,8 @@ class Log:
                 if kind in "rt" and state.st_mode & 0o170000 != 0o100000:
                     kind = "d"
             except OSError:
+                if kind == "R":
+                    return
                 kind = "m"
                 if is_side_effect_of_copy():
                     self.add("u", name)
@@ -109,7 +113,7 @@ class Log:
     def continue_in_next_task(self) -> None:
         """Begin the log of a task that was forked from a process of an earlier one."""
         self.records = {key: record for key, record in self.records.items() if not (key[1] + "/").startswith(self.workdir)}
-        self.records = {key: record for key, record in self.records.items() if key[0] not in "oOa"}  # the earlier task's own work
+        self.records = {key: record for key, record in self.records.items() if key[0] not in "oOaR"}  # the earlier task's own work
         self.path = os.environ["VOLLEY_READS"]
         self.append(b"".join(self.records.values()))
 
@@ -136,7 +140,7 @@ def is_side_effect_of_copy() -> bool:
 
 EVENTS = frozenset((
     "open", "import", "exec", "sqlite3.connect", "os.link", "os.listdir", "os.scandir", "os.rename", "os.remove", "os.mkdir",
-    "subprocess.Popen", "os.exec", "os.posix_spawn", "os.system", "volley.forked", "volley.linked",
+    "subprocess.Popen", "os.exec", "os.posix_spawn", "os.system", "socket.connect", "shutil.copyfile", "volley.forked", "volley.linked",
 ))  # fmt: skip
 
 
@@ -187,6 +191,9 @@ def on_event(event: str, args: tuple) -> None:
             volley_project_copy.project.continue_in_next_task()
         elif event == "volley.linked":
             log.add("k", args[0])
+        elif event in ("socket.connect", "shutil.copyfile"):
+            if not (event == "socket.connect" and isinstance(args[1], (str, bytes))):  # a Unix socket
+                log.add("f", "")
         elif event == "os.system":
             log.add("x", "sh")
         else:

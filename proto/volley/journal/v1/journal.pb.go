@@ -2278,7 +2278,9 @@ type WorkerReport struct {
 	Report *v1.Report             `protobuf:"bytes,3,opt,name=report,proto3" json:"report,omitempty"`
 	// The worker's session that it arrived in, counted by Hellos. A report that
 	// arrives after a later Hello is refused, and the worker repeats it.
-	Session       uint64 `protobuf:"varint,4,opt,name=session,proto3" json:"session,omitempty"`
+	Session uint64 `protobuf:"varint,4,opt,name=session,proto3" json:"session,omitempty"`
+	// What the leader has concluded from this report and earlier ones.
+	Spoiled       []*SpoiledAttempt `protobuf:"bytes,5,rep,name=spoiled,proto3" json:"spoiled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2341,6 +2343,84 @@ func (x *WorkerReport) GetSession() uint64 {
 	return 0
 }
 
+func (x *WorkerReport) GetSpoiled() []*SpoiledAttempt {
+	if x != nil {
+		return x.Spoiled
+	}
+	return nil
+}
+
+// SpoiledAttempt fails a task whose result is wrong, unless its job allows the
+// finding. The attempt ends in the same report, or has succeeded before. Any
+// other is left as it is.
+type SpoiledAttempt struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Job           uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	Attempt       uint32                 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Finding       *v1.Finding            `protobuf:"bytes,4,opt,name=finding,proto3" json:"finding,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SpoiledAttempt) Reset() {
+	*x = SpoiledAttempt{}
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SpoiledAttempt) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SpoiledAttempt) ProtoMessage() {}
+
+func (x *SpoiledAttempt) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SpoiledAttempt.ProtoReflect.Descriptor instead.
+func (*SpoiledAttempt) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *SpoiledAttempt) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *SpoiledAttempt) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *SpoiledAttempt) GetAttempt() uint32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *SpoiledAttempt) GetFinding() *v1.Finding {
+	if x != nil {
+		return x.Finding
+	}
+	return nil
+}
+
 type WorkerLost struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	NodeId string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -2356,7 +2436,7 @@ type WorkerLost struct {
 
 func (x *WorkerLost) Reset() {
 	*x = WorkerLost{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[14]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2368,7 +2448,7 @@ func (x *WorkerLost) String() string {
 func (*WorkerLost) ProtoMessage() {}
 
 func (x *WorkerLost) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[14]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2381,7 +2461,7 @@ func (x *WorkerLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerLost.ProtoReflect.Descriptor instead.
 func (*WorkerLost) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{14}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WorkerLost) GetNodeId() string {
@@ -2424,7 +2504,7 @@ type WorkerLeft struct {
 
 func (x *WorkerLeft) Reset() {
 	*x = WorkerLeft{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[15]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2436,7 +2516,7 @@ func (x *WorkerLeft) String() string {
 func (*WorkerLeft) ProtoMessage() {}
 
 func (x *WorkerLeft) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[15]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2449,7 +2529,7 @@ func (x *WorkerLeft) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerLeft.ProtoReflect.Descriptor instead.
 func (*WorkerLeft) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{15}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WorkerLeft) GetNodeId() string {
@@ -2489,7 +2569,7 @@ type WorkerDrain struct {
 
 func (x *WorkerDrain) Reset() {
 	*x = WorkerDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[16]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2501,7 +2581,7 @@ func (x *WorkerDrain) String() string {
 func (*WorkerDrain) ProtoMessage() {}
 
 func (x *WorkerDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[16]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2514,7 +2594,7 @@ func (x *WorkerDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerDrain.ProtoReflect.Descriptor instead.
 func (*WorkerDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{16}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WorkerDrain) GetNodeId() string {
@@ -2558,7 +2638,7 @@ type WorkerMachine struct {
 
 func (x *WorkerMachine) Reset() {
 	*x = WorkerMachine{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[17]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2570,7 +2650,7 @@ func (x *WorkerMachine) String() string {
 func (*WorkerMachine) ProtoMessage() {}
 
 func (x *WorkerMachine) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[17]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2583,7 +2663,7 @@ func (x *WorkerMachine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerMachine.ProtoReflect.Descriptor instead.
 func (*WorkerMachine) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{17}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WorkerMachine) GetNodeId() string {
@@ -2632,7 +2712,7 @@ type NodeDrain struct {
 
 func (x *NodeDrain) Reset() {
 	*x = NodeDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[18]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2644,7 +2724,7 @@ func (x *NodeDrain) String() string {
 func (*NodeDrain) ProtoMessage() {}
 
 func (x *NodeDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[18]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2657,7 +2737,7 @@ func (x *NodeDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDrain.ProtoReflect.Descriptor instead.
 func (*NodeDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{18}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *NodeDrain) GetNodeId() string {
@@ -2697,7 +2777,7 @@ type NodeResume struct {
 
 func (x *NodeResume) Reset() {
 	*x = NodeResume{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[19]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2709,7 +2789,7 @@ func (x *NodeResume) String() string {
 func (*NodeResume) ProtoMessage() {}
 
 func (x *NodeResume) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[19]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2722,7 +2802,7 @@ func (x *NodeResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResume.ProtoReflect.Descriptor instead.
 func (*NodeResume) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{19}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *NodeResume) GetNodeId() string {
@@ -2744,7 +2824,7 @@ type NodeStop struct {
 
 func (x *NodeStop) Reset() {
 	*x = NodeStop{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[20]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2756,7 +2836,7 @@ func (x *NodeStop) String() string {
 func (*NodeStop) ProtoMessage() {}
 
 func (x *NodeStop) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[20]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2769,7 +2849,7 @@ func (x *NodeStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStop.ProtoReflect.Descriptor instead.
 func (*NodeStop) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{20}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *NodeStop) GetNodeId() string {
@@ -2796,7 +2876,7 @@ type NodeForget struct {
 
 func (x *NodeForget) Reset() {
 	*x = NodeForget{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[21]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2808,7 +2888,7 @@ func (x *NodeForget) String() string {
 func (*NodeForget) ProtoMessage() {}
 
 func (x *NodeForget) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[21]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2821,7 +2901,7 @@ func (x *NodeForget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeForget.ProtoReflect.Descriptor instead.
 func (*NodeForget) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{21}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *NodeForget) GetNodeIds() []string {
@@ -2860,7 +2940,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[22]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2872,7 +2952,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[22]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2885,7 +2965,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{22}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Grant) GetLeaseId() uint64 {
@@ -2971,7 +3051,7 @@ type DeviceChange struct {
 
 func (x *DeviceChange) Reset() {
 	*x = DeviceChange{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[23]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2983,7 +3063,7 @@ func (x *DeviceChange) String() string {
 func (*DeviceChange) ProtoMessage() {}
 
 func (x *DeviceChange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[23]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2996,7 +3076,7 @@ func (x *DeviceChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceChange.ProtoReflect.Descriptor instead.
 func (*DeviceChange) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{23}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeviceChange) GetNodeId() string {
@@ -3040,7 +3120,7 @@ type DeviceCordon struct {
 
 func (x *DeviceCordon) Reset() {
 	*x = DeviceCordon{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[24]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3052,7 +3132,7 @@ func (x *DeviceCordon) String() string {
 func (*DeviceCordon) ProtoMessage() {}
 
 func (x *DeviceCordon) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[24]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3065,7 +3145,7 @@ func (x *DeviceCordon) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceCordon.ProtoReflect.Descriptor instead.
 func (*DeviceCordon) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{24}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DeviceCordon) GetNodeId() string {
@@ -3114,7 +3194,7 @@ type GangGrant struct {
 
 func (x *GangGrant) Reset() {
 	*x = GangGrant{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[25]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3126,7 +3206,7 @@ func (x *GangGrant) String() string {
 func (*GangGrant) ProtoMessage() {}
 
 func (x *GangGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[25]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3139,7 +3219,7 @@ func (x *GangGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangGrant.ProtoReflect.Descriptor instead.
 func (*GangGrant) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{25}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GangGrant) GetJob() uint64 {
@@ -3190,7 +3270,7 @@ type GangMember struct {
 
 func (x *GangMember) Reset() {
 	*x = GangMember{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[26]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3202,7 +3282,7 @@ func (x *GangMember) String() string {
 func (*GangMember) ProtoMessage() {}
 
 func (x *GangMember) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[26]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3215,7 +3295,7 @@ func (x *GangMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangMember.ProtoReflect.Descriptor instead.
 func (*GangMember) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{26}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GangMember) GetNodeId() string {
@@ -3255,7 +3335,7 @@ type GangRelease struct {
 
 func (x *GangRelease) Reset() {
 	*x = GangRelease{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[27]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3267,7 +3347,7 @@ func (x *GangRelease) String() string {
 func (*GangRelease) ProtoMessage() {}
 
 func (x *GangRelease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[27]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3280,7 +3360,7 @@ func (x *GangRelease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangRelease.ProtoReflect.Descriptor instead.
 func (*GangRelease) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{27}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GangRelease) GetJob() uint64 {
@@ -3335,7 +3415,7 @@ type Preempt struct {
 
 func (x *Preempt) Reset() {
 	*x = Preempt{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[28]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3347,7 +3427,7 @@ func (x *Preempt) String() string {
 func (*Preempt) ProtoMessage() {}
 
 func (x *Preempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[28]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3360,7 +3440,7 @@ func (x *Preempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preempt.ProtoReflect.Descriptor instead.
 func (*Preempt) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{28}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Preempt) GetLeaseId() uint64 {
@@ -3421,7 +3501,7 @@ type QueuePut struct {
 
 func (x *QueuePut) Reset() {
 	*x = QueuePut{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[29]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3433,7 +3513,7 @@ func (x *QueuePut) String() string {
 func (*QueuePut) ProtoMessage() {}
 
 func (x *QueuePut) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[29]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3446,7 +3526,7 @@ func (x *QueuePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuePut.ProtoReflect.Descriptor instead.
 func (*QueuePut) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{29}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *QueuePut) GetQueue() *v1.Queue {
@@ -3465,7 +3545,7 @@ type QueueDelete struct {
 
 func (x *QueueDelete) Reset() {
 	*x = QueueDelete{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[30]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3477,7 +3557,7 @@ func (x *QueueDelete) String() string {
 func (*QueueDelete) ProtoMessage() {}
 
 func (x *QueueDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[30]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3490,7 +3570,7 @@ func (x *QueueDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueDelete.ProtoReflect.Descriptor instead.
 func (*QueueDelete) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{30}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *QueueDelete) GetName() string {
@@ -3512,7 +3592,7 @@ type LimitPut struct {
 
 func (x *LimitPut) Reset() {
 	*x = LimitPut{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[31]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3524,7 +3604,7 @@ func (x *LimitPut) String() string {
 func (*LimitPut) ProtoMessage() {}
 
 func (x *LimitPut) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[31]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3537,7 +3617,7 @@ func (x *LimitPut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitPut.ProtoReflect.Descriptor instead.
 func (*LimitPut) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{31}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LimitPut) GetLimit() *v1.Limit {
@@ -3571,7 +3651,7 @@ type LimitDelete struct {
 
 func (x *LimitDelete) Reset() {
 	*x = LimitDelete{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[32]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3583,7 +3663,7 @@ func (x *LimitDelete) String() string {
 func (*LimitDelete) ProtoMessage() {}
 
 func (x *LimitDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[32]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3596,7 +3676,7 @@ func (x *LimitDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitDelete.ProtoReflect.Descriptor instead.
 func (*LimitDelete) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{32}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LimitDelete) GetName() string {
@@ -3625,7 +3705,7 @@ type LimitReserve struct {
 
 func (x *LimitReserve) Reset() {
 	*x = LimitReserve{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[33]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3637,7 +3717,7 @@ func (x *LimitReserve) String() string {
 func (*LimitReserve) ProtoMessage() {}
 
 func (x *LimitReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[33]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3650,7 +3730,7 @@ func (x *LimitReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitReserve.ProtoReflect.Descriptor instead.
 func (*LimitReserve) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{33}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LimitReserve) GetLedgers() []*LimitLedger {
@@ -3684,7 +3764,7 @@ type LimitTally struct {
 
 func (x *LimitTally) Reset() {
 	*x = LimitTally{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[34]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3696,7 +3776,7 @@ func (x *LimitTally) String() string {
 func (*LimitTally) ProtoMessage() {}
 
 func (x *LimitTally) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[34]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3709,7 +3789,7 @@ func (x *LimitTally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitTally.ProtoReflect.Descriptor instead.
 func (*LimitTally) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{34}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LimitTally) GetLimit() string {
@@ -3755,7 +3835,7 @@ type LimitTotals struct {
 
 func (x *LimitTotals) Reset() {
 	*x = LimitTotals{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[35]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3767,7 +3847,7 @@ func (x *LimitTotals) String() string {
 func (*LimitTotals) ProtoMessage() {}
 
 func (x *LimitTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[35]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3780,7 +3860,7 @@ func (x *LimitTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitTotals.ProtoReflect.Descriptor instead.
 func (*LimitTotals) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{35}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LimitTotals) GetGranted() uint64 {
@@ -3857,7 +3937,7 @@ type LimitLedger struct {
 
 func (x *LimitLedger) Reset() {
 	*x = LimitLedger{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[36]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3869,7 +3949,7 @@ func (x *LimitLedger) String() string {
 func (*LimitLedger) ProtoMessage() {}
 
 func (x *LimitLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[36]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3882,7 +3962,7 @@ func (x *LimitLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitLedger.ProtoReflect.Descriptor instead.
 func (*LimitLedger) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{36}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LimitLedger) GetLimit() string {
@@ -3969,7 +4049,7 @@ type CredentialPause struct {
 
 func (x *CredentialPause) Reset() {
 	*x = CredentialPause{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3981,7 +4061,7 @@ func (x *CredentialPause) String() string {
 func (*CredentialPause) ProtoMessage() {}
 
 func (x *CredentialPause) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3994,7 +4074,7 @@ func (x *CredentialPause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CredentialPause.ProtoReflect.Descriptor instead.
 func (*CredentialPause) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{37}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CredentialPause) GetScope() *v1.PauseScope {
@@ -4042,7 +4122,7 @@ type RateLedger struct {
 
 func (x *RateLedger) Reset() {
 	*x = RateLedger{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4054,7 +4134,7 @@ func (x *RateLedger) String() string {
 func (*RateLedger) ProtoMessage() {}
 
 func (x *RateLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4067,7 +4147,7 @@ func (x *RateLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLedger.ProtoReflect.Descriptor instead.
 func (*RateLedger) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{38}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RateLedger) GetDimension() string {
@@ -4140,7 +4220,7 @@ type LeaseUses struct {
 
 func (x *LeaseUses) Reset() {
 	*x = LeaseUses{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4152,7 +4232,7 @@ func (x *LeaseUses) String() string {
 func (*LeaseUses) ProtoMessage() {}
 
 func (x *LeaseUses) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4165,7 +4245,7 @@ func (x *LeaseUses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseUses.ProtoReflect.Descriptor instead.
 func (*LeaseUses) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{39}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *LeaseUses) GetNodeId() string {
@@ -4215,7 +4295,7 @@ type ResumePostponed struct {
 
 func (x *ResumePostponed) Reset() {
 	*x = ResumePostponed{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4227,7 +4307,7 @@ func (x *ResumePostponed) String() string {
 func (*ResumePostponed) ProtoMessage() {}
 
 func (x *ResumePostponed) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4240,7 +4320,7 @@ func (x *ResumePostponed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumePostponed.ProtoReflect.Descriptor instead.
 func (*ResumePostponed) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{40}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ResumePostponed) GetJob() uint64 {
@@ -4269,7 +4349,7 @@ type TakeBack struct {
 
 func (x *TakeBack) Reset() {
 	*x = TakeBack{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4281,7 +4361,7 @@ func (x *TakeBack) String() string {
 func (*TakeBack) ProtoMessage() {}
 
 func (x *TakeBack) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4294,7 +4374,7 @@ func (x *TakeBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeBack.ProtoReflect.Descriptor instead.
 func (*TakeBack) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{41}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *TakeBack) GetLeaseId() uint64 {
@@ -4321,7 +4401,7 @@ type ReleaseParts struct {
 
 func (x *ReleaseParts) Reset() {
 	*x = ReleaseParts{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4333,7 +4413,7 @@ func (x *ReleaseParts) String() string {
 func (*ReleaseParts) ProtoMessage() {}
 
 func (x *ReleaseParts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4346,7 +4426,7 @@ func (x *ReleaseParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseParts.ProtoReflect.Descriptor instead.
 func (*ReleaseParts) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{42}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ReleaseParts) GetJob() uint64 {
@@ -4367,7 +4447,7 @@ type JobPin struct {
 
 func (x *JobPin) Reset() {
 	*x = JobPin{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4379,7 +4459,7 @@ func (x *JobPin) String() string {
 func (*JobPin) ProtoMessage() {}
 
 func (x *JobPin) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4392,7 +4472,7 @@ func (x *JobPin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPin.ProtoReflect.Descriptor instead.
 func (*JobPin) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{43}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *JobPin) GetJob() uint64 {
@@ -4426,7 +4506,7 @@ type JobPace struct {
 
 func (x *JobPace) Reset() {
 	*x = JobPace{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4438,7 +4518,7 @@ func (x *JobPace) String() string {
 func (*JobPace) ProtoMessage() {}
 
 func (x *JobPace) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4451,7 +4531,7 @@ func (x *JobPace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPace.ProtoReflect.Descriptor instead.
 func (*JobPace) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *JobPace) GetJob() uint64 {
@@ -4510,7 +4590,7 @@ type JobUpdate struct {
 
 func (x *JobUpdate) Reset() {
 	*x = JobUpdate{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4522,7 +4602,7 @@ func (x *JobUpdate) String() string {
 func (*JobUpdate) ProtoMessage() {}
 
 func (x *JobUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4535,7 +4615,7 @@ func (x *JobUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobUpdate.ProtoReflect.Descriptor instead.
 func (*JobUpdate) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *JobUpdate) GetJob() uint64 {
@@ -4609,7 +4689,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4621,7 +4701,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4634,7 +4714,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Purge) GetJobs() []uint64 {
@@ -4676,7 +4756,7 @@ type AgedJob struct {
 
 func (x *AgedJob) Reset() {
 	*x = AgedJob{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4688,7 +4768,7 @@ func (x *AgedJob) String() string {
 func (*AgedJob) ProtoMessage() {}
 
 func (x *AgedJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4701,7 +4781,7 @@ func (x *AgedJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgedJob.ProtoReflect.Descriptor instead.
 func (*AgedJob) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *AgedJob) GetId() uint64 {
@@ -4792,7 +4872,7 @@ type SnapshotFrame struct {
 
 func (x *SnapshotFrame) Reset() {
 	*x = SnapshotFrame{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4804,7 +4884,7 @@ func (x *SnapshotFrame) String() string {
 func (*SnapshotFrame) ProtoMessage() {}
 
 func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4817,7 +4897,7 @@ func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotFrame.ProtoReflect.Descriptor instead.
 func (*SnapshotFrame) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SnapshotFrame) GetFrame() isSnapshotFrame_Frame {
@@ -5340,7 +5420,7 @@ type SnapshotAccount struct {
 
 func (x *SnapshotAccount) Reset() {
 	*x = SnapshotAccount{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5352,7 +5432,7 @@ func (x *SnapshotAccount) String() string {
 func (*SnapshotAccount) ProtoMessage() {}
 
 func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5365,7 +5445,7 @@ func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotAccount.ProtoReflect.Descriptor instead.
 func (*SnapshotAccount) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SnapshotAccount) GetUser() string {
@@ -5420,7 +5500,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5432,7 +5512,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5445,7 +5525,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -5528,7 +5608,7 @@ type SnapshotWorker struct {
 
 func (x *SnapshotWorker) Reset() {
 	*x = SnapshotWorker{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5540,7 +5620,7 @@ func (x *SnapshotWorker) String() string {
 func (*SnapshotWorker) ProtoMessage() {}
 
 func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5553,7 +5633,7 @@ func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotWorker.ProtoReflect.Descriptor instead.
 func (*SnapshotWorker) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SnapshotWorker) GetHello() *v1.Hello {
@@ -5675,7 +5755,7 @@ type SnapshotSpotPool struct {
 
 func (x *SnapshotSpotPool) Reset() {
 	*x = SnapshotSpotPool{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5687,7 +5767,7 @@ func (x *SnapshotSpotPool) String() string {
 func (*SnapshotSpotPool) ProtoMessage() {}
 
 func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5700,7 +5780,7 @@ func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSpotPool.ProtoReflect.Descriptor instead.
 func (*SnapshotSpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SnapshotSpotPool) GetPool() string {
@@ -5784,7 +5864,7 @@ type SnapshotDevice struct {
 
 func (x *SnapshotDevice) Reset() {
 	*x = SnapshotDevice{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5796,7 +5876,7 @@ func (x *SnapshotDevice) String() string {
 func (*SnapshotDevice) ProtoMessage() {}
 
 func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5809,7 +5889,7 @@ func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDevice.ProtoReflect.Descriptor instead.
 func (*SnapshotDevice) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SnapshotDevice) GetDevice() *v1.Device {
@@ -5870,7 +5950,7 @@ type SnapshotQueue struct {
 
 func (x *SnapshotQueue) Reset() {
 	*x = SnapshotQueue{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5882,7 +5962,7 @@ func (x *SnapshotQueue) String() string {
 func (*SnapshotQueue) ProtoMessage() {}
 
 func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5895,7 +5975,7 @@ func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotQueue.ProtoReflect.Descriptor instead.
 func (*SnapshotQueue) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SnapshotQueue) GetQueue() *v1.Queue {
@@ -5916,7 +5996,7 @@ type SnapshotLimit struct {
 
 func (x *SnapshotLimit) Reset() {
 	*x = SnapshotLimit{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5928,7 +6008,7 @@ func (x *SnapshotLimit) String() string {
 func (*SnapshotLimit) ProtoMessage() {}
 
 func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5941,7 +6021,7 @@ func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLimit.ProtoReflect.Descriptor instead.
 func (*SnapshotLimit) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SnapshotLimit) GetLimit() *v1.Limit {
@@ -5979,7 +6059,7 @@ type SnapshotDrain struct {
 
 func (x *SnapshotDrain) Reset() {
 	*x = SnapshotDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5991,7 +6071,7 @@ func (x *SnapshotDrain) String() string {
 func (*SnapshotDrain) ProtoMessage() {}
 
 func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6004,7 +6084,7 @@ func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDrain.ProtoReflect.Descriptor instead.
 func (*SnapshotDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SnapshotDrain) GetSince() int64 {
@@ -6164,7 +6244,7 @@ type SnapshotJob struct {
 
 func (x *SnapshotJob) Reset() {
 	*x = SnapshotJob{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6176,7 +6256,7 @@ func (x *SnapshotJob) String() string {
 func (*SnapshotJob) ProtoMessage() {}
 
 func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[57]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6189,7 +6269,7 @@ func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotJob.ProtoReflect.Descriptor instead.
 func (*SnapshotJob) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{57}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SnapshotJob) GetCompanions() []uint64 {
@@ -6734,7 +6814,7 @@ type SnapshotCancelReasons struct {
 
 func (x *SnapshotCancelReasons) Reset() {
 	*x = SnapshotCancelReasons{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6746,7 +6826,7 @@ func (x *SnapshotCancelReasons) String() string {
 func (*SnapshotCancelReasons) ProtoMessage() {}
 
 func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[58]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6759,7 +6839,7 @@ func (x *SnapshotCancelReasons) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotCancelReasons.ProtoReflect.Descriptor instead.
 func (*SnapshotCancelReasons) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{58}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SnapshotCancelReasons) GetTasks() []uint64 {
@@ -6816,7 +6896,7 @@ type SnapshotRecords struct {
 
 func (x *SnapshotRecords) Reset() {
 	*x = SnapshotRecords{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6828,7 +6908,7 @@ func (x *SnapshotRecords) String() string {
 func (*SnapshotRecords) ProtoMessage() {}
 
 func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[59]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6841,7 +6921,7 @@ func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotRecords) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{59}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SnapshotRecords) GetReusedCount() uint64 {
@@ -6940,7 +7020,7 @@ type SnapshotGang struct {
 
 func (x *SnapshotGang) Reset() {
 	*x = SnapshotGang{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6952,7 +7032,7 @@ func (x *SnapshotGang) String() string {
 func (*SnapshotGang) ProtoMessage() {}
 
 func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[60]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6965,7 +7045,7 @@ func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotGang.ProtoReflect.Descriptor instead.
 func (*SnapshotGang) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{60}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SnapshotGang) GetAttempt() uint32 {
@@ -7093,7 +7173,7 @@ type SnapshotPacking struct {
 
 func (x *SnapshotPacking) Reset() {
 	*x = SnapshotPacking{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7105,7 +7185,7 @@ func (x *SnapshotPacking) String() string {
 func (*SnapshotPacking) ProtoMessage() {}
 
 func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[61]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7118,7 +7198,7 @@ func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotPacking.ProtoReflect.Descriptor instead.
 func (*SnapshotPacking) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{61}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SnapshotPacking) GetMeasured() uint32 {
@@ -7210,7 +7290,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7222,7 +7302,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[62]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7235,7 +7315,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{62}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SnapshotChunk) GetBase() uint64 {
@@ -7339,7 +7419,7 @@ type SnapshotHistory struct {
 
 func (x *SnapshotHistory) Reset() {
 	*x = SnapshotHistory{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7351,7 +7431,7 @@ func (x *SnapshotHistory) String() string {
 func (*SnapshotHistory) ProtoMessage() {}
 
 func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[63]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7364,7 +7444,7 @@ func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHistory.ProtoReflect.Descriptor instead.
 func (*SnapshotHistory) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{63}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SnapshotHistory) GetPosition() uint32 {
@@ -7417,7 +7497,7 @@ type SnapshotLease struct {
 
 func (x *SnapshotLease) Reset() {
 	*x = SnapshotLease{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[64]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7429,7 +7509,7 @@ func (x *SnapshotLease) String() string {
 func (*SnapshotLease) ProtoMessage() {}
 
 func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[64]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7442,7 +7522,7 @@ func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLease.ProtoReflect.Descriptor instead.
 func (*SnapshotLease) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{64}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SnapshotLease) GetId() uint64 {
@@ -7597,7 +7677,7 @@ type SnapshotHalt struct {
 
 func (x *SnapshotHalt) Reset() {
 	*x = SnapshotHalt{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[65]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7609,7 +7689,7 @@ func (x *SnapshotHalt) String() string {
 func (*SnapshotHalt) ProtoMessage() {}
 
 func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[65]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7622,7 +7702,7 @@ func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHalt.ProtoReflect.Descriptor instead.
 func (*SnapshotHalt) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{65}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SnapshotHalt) GetCause() uint32 {
@@ -7670,7 +7750,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[66]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7682,7 +7762,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[66]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7695,7 +7775,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{66}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *SnapshotEnd) GetFrames() uint64 {
@@ -7715,7 +7795,7 @@ type ImageDelete struct {
 
 func (x *ImageDelete) Reset() {
 	*x = ImageDelete{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[67]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7727,7 +7807,7 @@ func (x *ImageDelete) String() string {
 func (*ImageDelete) ProtoMessage() {}
 
 func (x *ImageDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[67]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7740,7 +7820,7 @@ func (x *ImageDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageDelete.ProtoReflect.Descriptor instead.
 func (*ImageDelete) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{67}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ImageDelete) GetName() string {
@@ -7768,7 +7848,7 @@ type SnapshotBill struct {
 
 func (x *SnapshotBill) Reset() {
 	*x = SnapshotBill{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[68]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7780,7 +7860,7 @@ func (x *SnapshotBill) String() string {
 func (*SnapshotBill) ProtoMessage() {}
 
 func (x *SnapshotBill) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[68]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7793,7 +7873,7 @@ func (x *SnapshotBill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotBill.ProtoReflect.Descriptor instead.
 func (*SnapshotBill) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{68}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *SnapshotBill) GetLimits() []*v1.LimitBill {
@@ -7842,7 +7922,7 @@ type AddJobHosts struct {
 
 func (x *AddJobHosts) Reset() {
 	*x = AddJobHosts{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[69]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7854,7 +7934,7 @@ func (x *AddJobHosts) String() string {
 func (*AddJobHosts) ProtoMessage() {}
 
 func (x *AddJobHosts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[69]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7867,7 +7947,7 @@ func (x *AddJobHosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddJobHosts.ProtoReflect.Descriptor instead.
 func (*AddJobHosts) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{69}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *AddJobHosts) GetJob() uint64 {
@@ -8076,12 +8156,18 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\vWorkerHello\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\x12?\n" +
 	"\fforeign_uses\x18\x98\f \x03(\v2\x15.volley.v1.ForeignUseB\x04\x80\xd3\x18\n" +
-	"R\vforeignUses\"\x82\x01\n" +
+	"R\vforeignUses\"\xc5\x01\n" +
 	"\fWorkerReport\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12)\n" +
 	"\x06report\x18\x03 \x01(\v2\x11.volley.v1.ReportR\x06report\x12\x18\n" +
-	"\asession\x18\x04 \x01(\x04R\asession\"s\n" +
+	"\asession\x18\x04 \x01(\x04R\asession\x12A\n" +
+	"\aspoiled\x18\x05 \x03(\v2!.volley.journal.v1.SpoiledAttemptB\x04\x80\xd3\x18\fR\aspoiled\"\x98\x01\n" +
+	"\x0eSpoiledAttempt\x12\x16\n" +
+	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\fR\x03job\x12\x1a\n" +
+	"\x05index\x18\x02 \x01(\x04B\x04\x80\xd3\x18\fR\x05index\x12\x1e\n" +
+	"\aattempt\x18\x03 \x01(\rB\x04\x80\xd3\x18\fR\aattempt\x122\n" +
+	"\afinding\x18\x04 \x01(\v2\x12.volley.v1.FindingB\x04\x80\xd3\x18\fR\afinding\"s\n" +
 	"\n" +
 	"WorkerLost\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
@@ -8633,7 +8719,7 @@ func file_volley_journal_v1_journal_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_journal_v1_journal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
+var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
 var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(AgeingBound)(0),              // 0: volley.journal.v1.AgeingBound
 	(*Batch)(nil),                 // 1: volley.journal.v1.Batch
@@ -8650,301 +8736,304 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*Rerun)(nil),                 // 12: volley.journal.v1.Rerun
 	(*WorkerHello)(nil),           // 13: volley.journal.v1.WorkerHello
 	(*WorkerReport)(nil),          // 14: volley.journal.v1.WorkerReport
-	(*WorkerLost)(nil),            // 15: volley.journal.v1.WorkerLost
-	(*WorkerLeft)(nil),            // 16: volley.journal.v1.WorkerLeft
-	(*WorkerDrain)(nil),           // 17: volley.journal.v1.WorkerDrain
-	(*WorkerMachine)(nil),         // 18: volley.journal.v1.WorkerMachine
-	(*NodeDrain)(nil),             // 19: volley.journal.v1.NodeDrain
-	(*NodeResume)(nil),            // 20: volley.journal.v1.NodeResume
-	(*NodeStop)(nil),              // 21: volley.journal.v1.NodeStop
-	(*NodeForget)(nil),            // 22: volley.journal.v1.NodeForget
-	(*Grant)(nil),                 // 23: volley.journal.v1.Grant
-	(*DeviceChange)(nil),          // 24: volley.journal.v1.DeviceChange
-	(*DeviceCordon)(nil),          // 25: volley.journal.v1.DeviceCordon
-	(*GangGrant)(nil),             // 26: volley.journal.v1.GangGrant
-	(*GangMember)(nil),            // 27: volley.journal.v1.GangMember
-	(*GangRelease)(nil),           // 28: volley.journal.v1.GangRelease
-	(*Preempt)(nil),               // 29: volley.journal.v1.Preempt
-	(*QueuePut)(nil),              // 30: volley.journal.v1.QueuePut
-	(*QueueDelete)(nil),           // 31: volley.journal.v1.QueueDelete
-	(*LimitPut)(nil),              // 32: volley.journal.v1.LimitPut
-	(*LimitDelete)(nil),           // 33: volley.journal.v1.LimitDelete
-	(*LimitReserve)(nil),          // 34: volley.journal.v1.LimitReserve
-	(*LimitTally)(nil),            // 35: volley.journal.v1.LimitTally
-	(*LimitTotals)(nil),           // 36: volley.journal.v1.LimitTotals
-	(*LimitLedger)(nil),           // 37: volley.journal.v1.LimitLedger
-	(*CredentialPause)(nil),       // 38: volley.journal.v1.CredentialPause
-	(*RateLedger)(nil),            // 39: volley.journal.v1.RateLedger
-	(*LeaseUses)(nil),             // 40: volley.journal.v1.LeaseUses
-	(*ResumePostponed)(nil),       // 41: volley.journal.v1.ResumePostponed
-	(*TakeBack)(nil),              // 42: volley.journal.v1.TakeBack
-	(*ReleaseParts)(nil),          // 43: volley.journal.v1.ReleaseParts
-	(*JobPin)(nil),                // 44: volley.journal.v1.JobPin
-	(*JobPace)(nil),               // 45: volley.journal.v1.JobPace
-	(*JobUpdate)(nil),             // 46: volley.journal.v1.JobUpdate
-	(*Purge)(nil),                 // 47: volley.journal.v1.Purge
-	(*AgedJob)(nil),               // 48: volley.journal.v1.AgedJob
-	(*SnapshotFrame)(nil),         // 49: volley.journal.v1.SnapshotFrame
-	(*SnapshotAccount)(nil),       // 50: volley.journal.v1.SnapshotAccount
-	(*SnapshotHeader)(nil),        // 51: volley.journal.v1.SnapshotHeader
-	(*SnapshotWorker)(nil),        // 52: volley.journal.v1.SnapshotWorker
-	(*SnapshotSpotPool)(nil),      // 53: volley.journal.v1.SnapshotSpotPool
-	(*SnapshotDevice)(nil),        // 54: volley.journal.v1.SnapshotDevice
-	(*SnapshotQueue)(nil),         // 55: volley.journal.v1.SnapshotQueue
-	(*SnapshotLimit)(nil),         // 56: volley.journal.v1.SnapshotLimit
-	(*SnapshotDrain)(nil),         // 57: volley.journal.v1.SnapshotDrain
-	(*SnapshotJob)(nil),           // 58: volley.journal.v1.SnapshotJob
-	(*SnapshotCancelReasons)(nil), // 59: volley.journal.v1.SnapshotCancelReasons
-	(*SnapshotRecords)(nil),       // 60: volley.journal.v1.SnapshotRecords
-	(*SnapshotGang)(nil),          // 61: volley.journal.v1.SnapshotGang
-	(*SnapshotPacking)(nil),       // 62: volley.journal.v1.SnapshotPacking
-	(*SnapshotChunk)(nil),         // 63: volley.journal.v1.SnapshotChunk
-	(*SnapshotHistory)(nil),       // 64: volley.journal.v1.SnapshotHistory
-	(*SnapshotLease)(nil),         // 65: volley.journal.v1.SnapshotLease
-	(*SnapshotHalt)(nil),          // 66: volley.journal.v1.SnapshotHalt
-	(*SnapshotEnd)(nil),           // 67: volley.journal.v1.SnapshotEnd
-	(*ImageDelete)(nil),           // 68: volley.journal.v1.ImageDelete
-	(*SnapshotBill)(nil),          // 69: volley.journal.v1.SnapshotBill
-	(*AddJobHosts)(nil),           // 70: volley.journal.v1.AddJobHosts
-	(*FlowChange)(nil),            // 71: volley.journal.v1.FlowChange
-	(*UsageMark)(nil),             // 72: volley.journal.v1.UsageMark
-	(*StopEarly)(nil),             // 73: volley.journal.v1.StopEarly
-	(*OutboxChange)(nil),          // 74: volley.journal.v1.OutboxChange
-	(*Access)(nil),                // 75: volley.journal.v1.Access
-	(*AccountBinding)(nil),        // 76: volley.journal.v1.AccountBinding
-	(*WorkerAccounts)(nil),        // 77: volley.journal.v1.WorkerAccounts
-	(*v1.Image)(nil),              // 78: volley.v1.Image
-	(*v1.Share)(nil),              // 79: volley.v1.Share
-	(*v1.SharePolicy)(nil),        // 80: volley.v1.SharePolicy
-	(*v1.Quota)(nil),              // 81: volley.v1.Quota
-	(*v1.Subject)(nil),            // 82: volley.v1.Subject
-	(*KeepRoom)(nil),              // 83: volley.journal.v1.KeepRoom
-	(*v1.Definition)(nil),         // 84: volley.v1.Definition
-	(*v1.Pool)(nil),               // 85: volley.v1.Pool
-	(*v1.Launch)(nil),             // 86: volley.v1.Launch
-	(*LaunchChange)(nil),          // 87: volley.journal.v1.LaunchChange
-	(*PoolPause)(nil),             // 88: volley.journal.v1.PoolPause
-	(*v1.ScheduleStatus)(nil),     // 89: volley.v1.ScheduleStatus
-	(*ScheduleChange)(nil),        // 90: volley.journal.v1.ScheduleChange
-	(*v1.ChangeTagsRequest)(nil),  // 91: volley.v1.ChangeTagsRequest
-	(*v1.AwsSettings)(nil),        // 92: volley.v1.AwsSettings
-	(*v1.AwsKey)(nil),             // 93: volley.v1.AwsKey
-	(*v1.AwsRecord)(nil),          // 94: volley.v1.AwsRecord
-	(*AddRecords)(nil),            // 95: volley.journal.v1.AddRecords
-	(*AddUnits)(nil),              // 96: volley.journal.v1.AddUnits
-	(*ReadUnit)(nil),              // 97: volley.journal.v1.ReadUnit
-	(*DrawPoints)(nil),            // 98: volley.journal.v1.DrawPoints
-	(*v1.JobSpec)(nil),            // 99: volley.v1.JobSpec
-	(*FlowRun)(nil),               // 100: volley.journal.v1.FlowRun
-	(*v1.RecordReport)(nil),       // 101: volley.v1.RecordReport
-	(*v1.AddedRecord)(nil),        // 102: volley.v1.AddedRecord
-	(v1.DependencyType)(0),        // 103: volley.v1.DependencyType
-	(*RereadResult)(nil),          // 104: volley.journal.v1.RereadResult
-	(*v1.FlowStep)(nil),           // 105: volley.v1.FlowStep
-	(*v1.Hello)(nil),              // 106: volley.v1.Hello
-	(*v1.ForeignUse)(nil),         // 107: volley.v1.ForeignUse
-	(*v1.Report)(nil),             // 108: volley.v1.Report
-	(*v1.Machine)(nil),            // 109: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),        // 110: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),              // 111: volley.v1.Queue
-	(*v1.Limit)(nil),              // 112: volley.v1.Limit
-	(*v1.LimitUsage)(nil),         // 113: volley.v1.LimitUsage
-	(*v1.UpstreamRefusal)(nil),    // 114: volley.v1.UpstreamRefusal
-	(*v1.PauseScope)(nil),         // 115: volley.v1.PauseScope
-	(*v1.LeaseUse)(nil),           // 116: volley.v1.LeaseUse
-	(*v1.CpuLoan)(nil),            // 117: volley.v1.CpuLoan
-	(*v1.Pause)(nil),              // 118: volley.v1.Pause
-	(*v1.Finding)(nil),            // 119: volley.v1.Finding
-	(*SnapshotUsage)(nil),         // 120: volley.journal.v1.SnapshotUsage
-	(*Outbox)(nil),                // 121: volley.journal.v1.Outbox
-	(*SnapshotAccess)(nil),        // 122: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil),   // 123: volley.journal.v1.SnapshotPreemptions
-	(*PoolLaunches)(nil),          // 124: volley.journal.v1.PoolLaunches
-	(*SnapshotAddedRecords)(nil),  // 125: volley.journal.v1.SnapshotAddedRecords
-	(*v1.UnitList)(nil),           // 126: volley.v1.UnitList
-	(*v1.NodeAccounts)(nil),       // 127: volley.v1.NodeAccounts
-	(*v1.Device)(nil),             // 128: volley.v1.Device
-	(*v1.PostponedTasks)(nil),     // 129: volley.v1.PostponedTasks
-	(*v1.Reads)(nil),              // 130: volley.v1.Reads
-	(*v1.NodeFact)(nil),           // 131: volley.v1.NodeFact
-	(*v1.StageTimes)(nil),         // 132: volley.v1.StageTimes
-	(*SnapshotGrowth)(nil),        // 133: volley.journal.v1.SnapshotGrowth
-	(*SnapshotTaskMetrics)(nil),   // 134: volley.journal.v1.SnapshotTaskMetrics
-	(*v1.LimitBill)(nil),          // 135: volley.v1.LimitBill
-	(*v1.Bill)(nil),               // 136: volley.v1.Bill
+	(*SpoiledAttempt)(nil),        // 15: volley.journal.v1.SpoiledAttempt
+	(*WorkerLost)(nil),            // 16: volley.journal.v1.WorkerLost
+	(*WorkerLeft)(nil),            // 17: volley.journal.v1.WorkerLeft
+	(*WorkerDrain)(nil),           // 18: volley.journal.v1.WorkerDrain
+	(*WorkerMachine)(nil),         // 19: volley.journal.v1.WorkerMachine
+	(*NodeDrain)(nil),             // 20: volley.journal.v1.NodeDrain
+	(*NodeResume)(nil),            // 21: volley.journal.v1.NodeResume
+	(*NodeStop)(nil),              // 22: volley.journal.v1.NodeStop
+	(*NodeForget)(nil),            // 23: volley.journal.v1.NodeForget
+	(*Grant)(nil),                 // 24: volley.journal.v1.Grant
+	(*DeviceChange)(nil),          // 25: volley.journal.v1.DeviceChange
+	(*DeviceCordon)(nil),          // 26: volley.journal.v1.DeviceCordon
+	(*GangGrant)(nil),             // 27: volley.journal.v1.GangGrant
+	(*GangMember)(nil),            // 28: volley.journal.v1.GangMember
+	(*GangRelease)(nil),           // 29: volley.journal.v1.GangRelease
+	(*Preempt)(nil),               // 30: volley.journal.v1.Preempt
+	(*QueuePut)(nil),              // 31: volley.journal.v1.QueuePut
+	(*QueueDelete)(nil),           // 32: volley.journal.v1.QueueDelete
+	(*LimitPut)(nil),              // 33: volley.journal.v1.LimitPut
+	(*LimitDelete)(nil),           // 34: volley.journal.v1.LimitDelete
+	(*LimitReserve)(nil),          // 35: volley.journal.v1.LimitReserve
+	(*LimitTally)(nil),            // 36: volley.journal.v1.LimitTally
+	(*LimitTotals)(nil),           // 37: volley.journal.v1.LimitTotals
+	(*LimitLedger)(nil),           // 38: volley.journal.v1.LimitLedger
+	(*CredentialPause)(nil),       // 39: volley.journal.v1.CredentialPause
+	(*RateLedger)(nil),            // 40: volley.journal.v1.RateLedger
+	(*LeaseUses)(nil),             // 41: volley.journal.v1.LeaseUses
+	(*ResumePostponed)(nil),       // 42: volley.journal.v1.ResumePostponed
+	(*TakeBack)(nil),              // 43: volley.journal.v1.TakeBack
+	(*ReleaseParts)(nil),          // 44: volley.journal.v1.ReleaseParts
+	(*JobPin)(nil),                // 45: volley.journal.v1.JobPin
+	(*JobPace)(nil),               // 46: volley.journal.v1.JobPace
+	(*JobUpdate)(nil),             // 47: volley.journal.v1.JobUpdate
+	(*Purge)(nil),                 // 48: volley.journal.v1.Purge
+	(*AgedJob)(nil),               // 49: volley.journal.v1.AgedJob
+	(*SnapshotFrame)(nil),         // 50: volley.journal.v1.SnapshotFrame
+	(*SnapshotAccount)(nil),       // 51: volley.journal.v1.SnapshotAccount
+	(*SnapshotHeader)(nil),        // 52: volley.journal.v1.SnapshotHeader
+	(*SnapshotWorker)(nil),        // 53: volley.journal.v1.SnapshotWorker
+	(*SnapshotSpotPool)(nil),      // 54: volley.journal.v1.SnapshotSpotPool
+	(*SnapshotDevice)(nil),        // 55: volley.journal.v1.SnapshotDevice
+	(*SnapshotQueue)(nil),         // 56: volley.journal.v1.SnapshotQueue
+	(*SnapshotLimit)(nil),         // 57: volley.journal.v1.SnapshotLimit
+	(*SnapshotDrain)(nil),         // 58: volley.journal.v1.SnapshotDrain
+	(*SnapshotJob)(nil),           // 59: volley.journal.v1.SnapshotJob
+	(*SnapshotCancelReasons)(nil), // 60: volley.journal.v1.SnapshotCancelReasons
+	(*SnapshotRecords)(nil),       // 61: volley.journal.v1.SnapshotRecords
+	(*SnapshotGang)(nil),          // 62: volley.journal.v1.SnapshotGang
+	(*SnapshotPacking)(nil),       // 63: volley.journal.v1.SnapshotPacking
+	(*SnapshotChunk)(nil),         // 64: volley.journal.v1.SnapshotChunk
+	(*SnapshotHistory)(nil),       // 65: volley.journal.v1.SnapshotHistory
+	(*SnapshotLease)(nil),         // 66: volley.journal.v1.SnapshotLease
+	(*SnapshotHalt)(nil),          // 67: volley.journal.v1.SnapshotHalt
+	(*SnapshotEnd)(nil),           // 68: volley.journal.v1.SnapshotEnd
+	(*ImageDelete)(nil),           // 69: volley.journal.v1.ImageDelete
+	(*SnapshotBill)(nil),          // 70: volley.journal.v1.SnapshotBill
+	(*AddJobHosts)(nil),           // 71: volley.journal.v1.AddJobHosts
+	(*FlowChange)(nil),            // 72: volley.journal.v1.FlowChange
+	(*UsageMark)(nil),             // 73: volley.journal.v1.UsageMark
+	(*StopEarly)(nil),             // 74: volley.journal.v1.StopEarly
+	(*OutboxChange)(nil),          // 75: volley.journal.v1.OutboxChange
+	(*Access)(nil),                // 76: volley.journal.v1.Access
+	(*AccountBinding)(nil),        // 77: volley.journal.v1.AccountBinding
+	(*WorkerAccounts)(nil),        // 78: volley.journal.v1.WorkerAccounts
+	(*v1.Image)(nil),              // 79: volley.v1.Image
+	(*v1.Share)(nil),              // 80: volley.v1.Share
+	(*v1.SharePolicy)(nil),        // 81: volley.v1.SharePolicy
+	(*v1.Quota)(nil),              // 82: volley.v1.Quota
+	(*v1.Subject)(nil),            // 83: volley.v1.Subject
+	(*KeepRoom)(nil),              // 84: volley.journal.v1.KeepRoom
+	(*v1.Definition)(nil),         // 85: volley.v1.Definition
+	(*v1.Pool)(nil),               // 86: volley.v1.Pool
+	(*v1.Launch)(nil),             // 87: volley.v1.Launch
+	(*LaunchChange)(nil),          // 88: volley.journal.v1.LaunchChange
+	(*PoolPause)(nil),             // 89: volley.journal.v1.PoolPause
+	(*v1.ScheduleStatus)(nil),     // 90: volley.v1.ScheduleStatus
+	(*ScheduleChange)(nil),        // 91: volley.journal.v1.ScheduleChange
+	(*v1.ChangeTagsRequest)(nil),  // 92: volley.v1.ChangeTagsRequest
+	(*v1.AwsSettings)(nil),        // 93: volley.v1.AwsSettings
+	(*v1.AwsKey)(nil),             // 94: volley.v1.AwsKey
+	(*v1.AwsRecord)(nil),          // 95: volley.v1.AwsRecord
+	(*AddRecords)(nil),            // 96: volley.journal.v1.AddRecords
+	(*AddUnits)(nil),              // 97: volley.journal.v1.AddUnits
+	(*ReadUnit)(nil),              // 98: volley.journal.v1.ReadUnit
+	(*DrawPoints)(nil),            // 99: volley.journal.v1.DrawPoints
+	(*v1.JobSpec)(nil),            // 100: volley.v1.JobSpec
+	(*FlowRun)(nil),               // 101: volley.journal.v1.FlowRun
+	(*v1.RecordReport)(nil),       // 102: volley.v1.RecordReport
+	(*v1.AddedRecord)(nil),        // 103: volley.v1.AddedRecord
+	(v1.DependencyType)(0),        // 104: volley.v1.DependencyType
+	(*RereadResult)(nil),          // 105: volley.journal.v1.RereadResult
+	(*v1.FlowStep)(nil),           // 106: volley.v1.FlowStep
+	(*v1.Hello)(nil),              // 107: volley.v1.Hello
+	(*v1.ForeignUse)(nil),         // 108: volley.v1.ForeignUse
+	(*v1.Report)(nil),             // 109: volley.v1.Report
+	(*v1.Finding)(nil),            // 110: volley.v1.Finding
+	(*v1.Machine)(nil),            // 111: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),        // 112: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),              // 113: volley.v1.Queue
+	(*v1.Limit)(nil),              // 114: volley.v1.Limit
+	(*v1.LimitUsage)(nil),         // 115: volley.v1.LimitUsage
+	(*v1.UpstreamRefusal)(nil),    // 116: volley.v1.UpstreamRefusal
+	(*v1.PauseScope)(nil),         // 117: volley.v1.PauseScope
+	(*v1.LeaseUse)(nil),           // 118: volley.v1.LeaseUse
+	(*v1.CpuLoan)(nil),            // 119: volley.v1.CpuLoan
+	(*v1.Pause)(nil),              // 120: volley.v1.Pause
+	(*SnapshotUsage)(nil),         // 121: volley.journal.v1.SnapshotUsage
+	(*Outbox)(nil),                // 122: volley.journal.v1.Outbox
+	(*SnapshotAccess)(nil),        // 123: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),   // 124: volley.journal.v1.SnapshotPreemptions
+	(*PoolLaunches)(nil),          // 125: volley.journal.v1.PoolLaunches
+	(*SnapshotAddedRecords)(nil),  // 126: volley.journal.v1.SnapshotAddedRecords
+	(*v1.UnitList)(nil),           // 127: volley.v1.UnitList
+	(*v1.NodeAccounts)(nil),       // 128: volley.v1.NodeAccounts
+	(*v1.Device)(nil),             // 129: volley.v1.Device
+	(*v1.PostponedTasks)(nil),     // 130: volley.v1.PostponedTasks
+	(*v1.Reads)(nil),              // 131: volley.v1.Reads
+	(*v1.NodeFact)(nil),           // 132: volley.v1.NodeFact
+	(*v1.StageTimes)(nil),         // 133: volley.v1.StageTimes
+	(*SnapshotGrowth)(nil),        // 134: volley.journal.v1.SnapshotGrowth
+	(*SnapshotTaskMetrics)(nil),   // 135: volley.journal.v1.SnapshotTaskMetrics
+	(*v1.LimitBill)(nil),          // 136: volley.v1.LimitBill
+	(*v1.Bill)(nil),               // 137: volley.v1.Bill
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	2,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
 	8,   // 1: volley.journal.v1.Entry.submit:type_name -> volley.journal.v1.Submit
 	11,  // 2: volley.journal.v1.Entry.cancel:type_name -> volley.journal.v1.Cancel
 	12,  // 3: volley.journal.v1.Entry.rerun:type_name -> volley.journal.v1.Rerun
-	71,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
+	72,  // 4: volley.journal.v1.Entry.flow_change:type_name -> volley.journal.v1.FlowChange
 	13,  // 5: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
 	14,  // 6: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
-	15,  // 7: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
-	16,  // 8: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
-	23,  // 9: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
-	42,  // 10: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
-	47,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
-	44,  // 12: volley.journal.v1.Entry.job_pin:type_name -> volley.journal.v1.JobPin
-	43,  // 13: volley.journal.v1.Entry.release_parts:type_name -> volley.journal.v1.ReleaseParts
-	17,  // 14: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
+	16,  // 7: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
+	17,  // 8: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
+	24,  // 9: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
+	43,  // 10: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
+	48,  // 11: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
+	45,  // 12: volley.journal.v1.Entry.job_pin:type_name -> volley.journal.v1.JobPin
+	44,  // 13: volley.journal.v1.Entry.release_parts:type_name -> volley.journal.v1.ReleaseParts
+	18,  // 14: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
 	6,   // 15: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
-	72,  // 16: volley.journal.v1.Entry.usage_mark:type_name -> volley.journal.v1.UsageMark
+	73,  // 16: volley.journal.v1.Entry.usage_mark:type_name -> volley.journal.v1.UsageMark
 	7,   // 17: volley.journal.v1.Entry.skip_numbers:type_name -> volley.journal.v1.SkipNumbers
-	19,  // 18: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
-	20,  // 19: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
-	21,  // 20: volley.journal.v1.Entry.node_stop:type_name -> volley.journal.v1.NodeStop
-	22,  // 21: volley.journal.v1.Entry.node_forget:type_name -> volley.journal.v1.NodeForget
-	24,  // 22: volley.journal.v1.Entry.device_change:type_name -> volley.journal.v1.DeviceChange
-	25,  // 23: volley.journal.v1.Entry.device_cordon:type_name -> volley.journal.v1.DeviceCordon
-	26,  // 24: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
-	28,  // 25: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
-	29,  // 26: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
-	73,  // 27: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
-	74,  // 28: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
-	30,  // 29: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
-	31,  // 30: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
-	32,  // 31: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
-	33,  // 32: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
-	34,  // 33: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
-	40,  // 34: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
-	41,  // 35: volley.journal.v1.Entry.resume_postponed:type_name -> volley.journal.v1.ResumePostponed
-	18,  // 36: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
+	20,  // 18: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
+	21,  // 19: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
+	22,  // 20: volley.journal.v1.Entry.node_stop:type_name -> volley.journal.v1.NodeStop
+	23,  // 21: volley.journal.v1.Entry.node_forget:type_name -> volley.journal.v1.NodeForget
+	25,  // 22: volley.journal.v1.Entry.device_change:type_name -> volley.journal.v1.DeviceChange
+	26,  // 23: volley.journal.v1.Entry.device_cordon:type_name -> volley.journal.v1.DeviceCordon
+	27,  // 24: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
+	29,  // 25: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
+	30,  // 26: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
+	74,  // 27: volley.journal.v1.Entry.stop_early:type_name -> volley.journal.v1.StopEarly
+	75,  // 28: volley.journal.v1.Entry.outbox_change:type_name -> volley.journal.v1.OutboxChange
+	31,  // 29: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
+	32,  // 30: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
+	33,  // 31: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
+	34,  // 32: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
+	35,  // 33: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
+	41,  // 34: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
+	42,  // 35: volley.journal.v1.Entry.resume_postponed:type_name -> volley.journal.v1.ResumePostponed
+	19,  // 36: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
 	5,   // 37: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
 	4,   // 38: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
-	75,  // 39: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
-	76,  // 40: volley.journal.v1.Entry.account_binding:type_name -> volley.journal.v1.AccountBinding
-	77,  // 41: volley.journal.v1.Entry.worker_accounts:type_name -> volley.journal.v1.WorkerAccounts
-	78,  // 42: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
-	68,  // 43: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
-	79,  // 44: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
-	80,  // 45: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
-	81,  // 46: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
-	82,  // 47: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
-	83,  // 48: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
-	84,  // 49: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
-	85,  // 50: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
-	86,  // 51: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
-	87,  // 52: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
-	88,  // 53: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
-	70,  // 54: volley.journal.v1.Entry.add_job_hosts:type_name -> volley.journal.v1.AddJobHosts
-	89,  // 55: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
-	90,  // 56: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
-	91,  // 57: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
-	92,  // 58: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
-	93,  // 59: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
-	94,  // 60: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
-	94,  // 61: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
-	95,  // 62: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
-	96,  // 63: volley.journal.v1.Entry.add_units:type_name -> volley.journal.v1.AddUnits
-	97,  // 64: volley.journal.v1.Entry.read_unit:type_name -> volley.journal.v1.ReadUnit
-	98,  // 65: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
+	76,  // 39: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
+	77,  // 40: volley.journal.v1.Entry.account_binding:type_name -> volley.journal.v1.AccountBinding
+	78,  // 41: volley.journal.v1.Entry.worker_accounts:type_name -> volley.journal.v1.WorkerAccounts
+	79,  // 42: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
+	69,  // 43: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
+	80,  // 44: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
+	81,  // 45: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
+	82,  // 46: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
+	83,  // 47: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
+	84,  // 48: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
+	85,  // 49: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
+	86,  // 50: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
+	87,  // 51: volley.journal.v1.Entry.launch_request:type_name -> volley.v1.Launch
+	88,  // 52: volley.journal.v1.Entry.launch_change:type_name -> volley.journal.v1.LaunchChange
+	89,  // 53: volley.journal.v1.Entry.pool_pause:type_name -> volley.journal.v1.PoolPause
+	71,  // 54: volley.journal.v1.Entry.add_job_hosts:type_name -> volley.journal.v1.AddJobHosts
+	90,  // 55: volley.journal.v1.Entry.schedule_put:type_name -> volley.v1.ScheduleStatus
+	91,  // 56: volley.journal.v1.Entry.schedule_change:type_name -> volley.journal.v1.ScheduleChange
+	92,  // 57: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
+	93,  // 58: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
+	94,  // 59: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
+	95,  // 60: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
+	95,  // 61: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
+	96,  // 62: volley.journal.v1.Entry.add_records:type_name -> volley.journal.v1.AddRecords
+	97,  // 63: volley.journal.v1.Entry.add_units:type_name -> volley.journal.v1.AddUnits
+	98,  // 64: volley.journal.v1.Entry.read_unit:type_name -> volley.journal.v1.ReadUnit
+	99,  // 65: volley.journal.v1.Entry.draw_points:type_name -> volley.journal.v1.DrawPoints
 	3,   // 66: volley.journal.v1.Entry.receipt:type_name -> volley.journal.v1.Receipt
-	46,  // 67: volley.journal.v1.Entry.job_update:type_name -> volley.journal.v1.JobUpdate
-	45,  // 68: volley.journal.v1.Entry.job_pace:type_name -> volley.journal.v1.JobPace
-	99,  // 69: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	47,  // 67: volley.journal.v1.Entry.job_update:type_name -> volley.journal.v1.JobUpdate
+	46,  // 68: volley.journal.v1.Entry.job_pace:type_name -> volley.journal.v1.JobPace
+	100, // 69: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
 	9,   // 70: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
 	10,  // 71: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	100, // 72: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
-	101, // 73: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	90,  // 74: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
-	102, // 75: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
-	103, // 76: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	104, // 77: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
-	100, // 78: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
-	105, // 79: volley.journal.v1.Rerun.steps:type_name -> volley.v1.FlowStep
-	106, // 80: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	107, // 81: volley.journal.v1.WorkerHello.foreign_uses:type_name -> volley.v1.ForeignUse
-	108, // 82: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	109, // 83: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	110, // 84: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	107, // 85: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
-	27,  // 86: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	111, // 87: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	112, // 88: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	37,  // 89: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	35,  // 90: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	113, // 91: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	36,  // 92: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
-	114, // 93: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
-	39,  // 94: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	38,  // 95: volley.journal.v1.LimitLedger.credential_pauses:type_name -> volley.journal.v1.CredentialPause
-	115, // 96: volley.journal.v1.CredentialPause.scope:type_name -> volley.v1.PauseScope
-	116, // 97: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	117, // 98: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
-	118, // 99: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
-	119, // 100: volley.journal.v1.JobPace.idle_quota:type_name -> volley.v1.Finding
-	0,   // 101: volley.journal.v1.Purge.bound:type_name -> volley.journal.v1.AgeingBound
-	0,   // 102: volley.journal.v1.AgedJob.bound:type_name -> volley.journal.v1.AgeingBound
-	51,  // 103: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	52,  // 104: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	58,  // 105: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	63,  // 106: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	65,  // 107: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	67,  // 108: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	55,  // 109: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	56,  // 110: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	53,  // 111: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	120, // 112: volley.journal.v1.SnapshotFrame.usage:type_name -> volley.journal.v1.SnapshotUsage
-	121, // 113: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
-	122, // 114: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	78,  // 115: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	79,  // 116: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	80,  // 117: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	81,  // 118: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	50,  // 119: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	123, // 120: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	84,  // 121: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
-	85,  // 122: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
-	124, // 123: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
-	89,  // 124: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
-	91,  // 125: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
-	92,  // 126: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
-	93,  // 127: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
-	94,  // 128: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
-	125, // 129: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
-	126, // 130: volley.journal.v1.SnapshotFrame.gained_units:type_name -> volley.v1.UnitList
-	3,   // 131: volley.journal.v1.SnapshotFrame.receipt:type_name -> volley.journal.v1.Receipt
-	48,  // 132: volley.journal.v1.SnapshotFrame.aged_job:type_name -> volley.journal.v1.AgedJob
-	106, // 133: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	57,  // 134: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	54,  // 135: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	127, // 136: volley.journal.v1.SnapshotWorker.unix_accounts:type_name -> volley.v1.NodeAccounts
-	128, // 137: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	107, // 138: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
-	111, // 139: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	112, // 140: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	37,  // 141: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	35,  // 142: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	99,  // 143: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	9,   // 144: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	61,  // 145: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	100, // 146: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
-	62,  // 147: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	46,  // 148: volley.journal.v1.SnapshotJob.updates:type_name -> volley.journal.v1.JobUpdate
-	45,  // 149: volley.journal.v1.SnapshotJob.pace:type_name -> volley.journal.v1.JobPace
-	60,  // 150: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	59,  // 151: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
-	129, // 152: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
-	130, // 153: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
-	131, // 154: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
-	132, // 155: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
-	69,  // 156: volley.journal.v1.SnapshotJob.bill:type_name -> volley.journal.v1.SnapshotBill
-	119, // 157: volley.journal.v1.SnapshotJob.findings:type_name -> volley.v1.Finding
-	119, // 158: volley.journal.v1.SnapshotJob.fatal_warning:type_name -> volley.v1.Finding
-	133, // 159: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
-	64,  // 160: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	134, // 161: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
-	66,  // 162: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	66,  // 163: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	135, // 164: volley.journal.v1.SnapshotBill.limits:type_name -> volley.v1.LimitBill
-	136, // 165: volley.journal.v1.SnapshotBill.before_run:type_name -> volley.v1.Bill
-	166, // [166:166] is the sub-list for method output_type
-	166, // [166:166] is the sub-list for method input_type
-	166, // [166:166] is the sub-list for extension type_name
-	166, // [166:166] is the sub-list for extension extendee
-	0,   // [0:166] is the sub-list for field type_name
+	101, // 72: volley.journal.v1.Submit.flow_run:type_name -> volley.journal.v1.FlowRun
+	102, // 73: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	91,  // 74: volley.journal.v1.Submit.firing:type_name -> volley.journal.v1.ScheduleChange
+	103, // 75: volley.journal.v1.Submit.added_records:type_name -> volley.v1.AddedRecord
+	104, // 76: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	105, // 77: volley.journal.v1.Reuse.reread:type_name -> volley.journal.v1.RereadResult
+	101, // 78: volley.journal.v1.Rerun.flow_run:type_name -> volley.journal.v1.FlowRun
+	106, // 79: volley.journal.v1.Rerun.steps:type_name -> volley.v1.FlowStep
+	107, // 80: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	108, // 81: volley.journal.v1.WorkerHello.foreign_uses:type_name -> volley.v1.ForeignUse
+	109, // 82: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	15,  // 83: volley.journal.v1.WorkerReport.spoiled:type_name -> volley.journal.v1.SpoiledAttempt
+	110, // 84: volley.journal.v1.SpoiledAttempt.finding:type_name -> volley.v1.Finding
+	111, // 85: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	112, // 86: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	108, // 87: volley.journal.v1.DeviceChange.foreign_uses:type_name -> volley.v1.ForeignUse
+	28,  // 88: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	113, // 89: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	114, // 90: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	38,  // 91: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	36,  // 92: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	115, // 93: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	37,  // 94: volley.journal.v1.LimitTally.totals:type_name -> volley.journal.v1.LimitTotals
+	116, // 95: volley.journal.v1.LimitTotals.last_refusal:type_name -> volley.v1.UpstreamRefusal
+	40,  // 96: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	39,  // 97: volley.journal.v1.LimitLedger.credential_pauses:type_name -> volley.journal.v1.CredentialPause
+	117, // 98: volley.journal.v1.CredentialPause.scope:type_name -> volley.v1.PauseScope
+	118, // 99: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	119, // 100: volley.journal.v1.LeaseUses.cpu_loans:type_name -> volley.v1.CpuLoan
+	120, // 101: volley.journal.v1.ResumePostponed.pauses:type_name -> volley.v1.Pause
+	110, // 102: volley.journal.v1.JobPace.idle_quota:type_name -> volley.v1.Finding
+	0,   // 103: volley.journal.v1.Purge.bound:type_name -> volley.journal.v1.AgeingBound
+	0,   // 104: volley.journal.v1.AgedJob.bound:type_name -> volley.journal.v1.AgeingBound
+	52,  // 105: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	53,  // 106: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	59,  // 107: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	64,  // 108: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	66,  // 109: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	68,  // 110: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	56,  // 111: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	57,  // 112: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	54,  // 113: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	121, // 114: volley.journal.v1.SnapshotFrame.usage:type_name -> volley.journal.v1.SnapshotUsage
+	122, // 115: volley.journal.v1.SnapshotFrame.outbox:type_name -> volley.journal.v1.Outbox
+	123, // 116: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	79,  // 117: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	80,  // 118: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	81,  // 119: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	82,  // 120: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	51,  // 121: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	124, // 122: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	85,  // 123: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	86,  // 124: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	125, // 125: volley.journal.v1.SnapshotFrame.pool_launches:type_name -> volley.journal.v1.PoolLaunches
+	90,  // 126: volley.journal.v1.SnapshotFrame.schedule:type_name -> volley.v1.ScheduleStatus
+	92,  // 127: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	93,  // 128: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	94,  // 129: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	95,  // 130: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	126, // 131: volley.journal.v1.SnapshotFrame.added_records:type_name -> volley.journal.v1.SnapshotAddedRecords
+	127, // 132: volley.journal.v1.SnapshotFrame.gained_units:type_name -> volley.v1.UnitList
+	3,   // 133: volley.journal.v1.SnapshotFrame.receipt:type_name -> volley.journal.v1.Receipt
+	49,  // 134: volley.journal.v1.SnapshotFrame.aged_job:type_name -> volley.journal.v1.AgedJob
+	107, // 135: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	58,  // 136: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	55,  // 137: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	128, // 138: volley.journal.v1.SnapshotWorker.unix_accounts:type_name -> volley.v1.NodeAccounts
+	129, // 139: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	108, // 140: volley.journal.v1.SnapshotDevice.foreign_use:type_name -> volley.v1.ForeignUse
+	113, // 141: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	114, // 142: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	38,  // 143: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	36,  // 144: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	100, // 145: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	9,   // 146: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	62,  // 147: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	101, // 148: volley.journal.v1.SnapshotJob.flow_run:type_name -> volley.journal.v1.FlowRun
+	63,  // 149: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	47,  // 150: volley.journal.v1.SnapshotJob.updates:type_name -> volley.journal.v1.JobUpdate
+	46,  // 151: volley.journal.v1.SnapshotJob.pace:type_name -> volley.journal.v1.JobPace
+	61,  // 152: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	60,  // 153: volley.journal.v1.SnapshotJob.other_reasons:type_name -> volley.journal.v1.SnapshotCancelReasons
+	130, // 154: volley.journal.v1.SnapshotJob.postponed:type_name -> volley.v1.PostponedTasks
+	131, // 155: volley.journal.v1.SnapshotJob.reads:type_name -> volley.v1.Reads
+	132, // 156: volley.journal.v1.SnapshotJob.node_facts:type_name -> volley.v1.NodeFact
+	133, // 157: volley.journal.v1.SnapshotJob.stage_times:type_name -> volley.v1.StageTimes
+	70,  // 158: volley.journal.v1.SnapshotJob.bill:type_name -> volley.journal.v1.SnapshotBill
+	110, // 159: volley.journal.v1.SnapshotJob.findings:type_name -> volley.v1.Finding
+	110, // 160: volley.journal.v1.SnapshotJob.fatal_warning:type_name -> volley.v1.Finding
+	134, // 161: volley.journal.v1.SnapshotRecords.growth:type_name -> volley.journal.v1.SnapshotGrowth
+	65,  // 162: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	135, // 163: volley.journal.v1.SnapshotChunk.task_metrics:type_name -> volley.journal.v1.SnapshotTaskMetrics
+	67,  // 164: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	67,  // 165: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	136, // 166: volley.journal.v1.SnapshotBill.limits:type_name -> volley.v1.LimitBill
+	137, // 167: volley.journal.v1.SnapshotBill.before_run:type_name -> volley.v1.Bill
+	168, // [168:168] is the sub-list for method output_type
+	168, // [168:168] is the sub-list for method input_type
+	168, // [168:168] is the sub-list for extension type_name
+	168, // [168:168] is the sub-list for extension extendee
+	0,   // [0:168] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -9038,10 +9127,10 @@ func file_volley_journal_v1_journal_proto_init() {
 	file_volley_journal_v1_journal_proto_msgTypes[8].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[10].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[11].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[18].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[28].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[45].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[48].OneofWrappers = []any{
+	file_volley_journal_v1_journal_proto_msgTypes[19].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[29].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[46].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[49].OneofWrappers = []any{
 		(*SnapshotFrame_Header)(nil),
 		(*SnapshotFrame_Worker)(nil),
 		(*SnapshotFrame_Job)(nil),
@@ -9075,15 +9164,15 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_Receipt)(nil),
 		(*SnapshotFrame_AgedJob)(nil),
 	}
-	file_volley_journal_v1_journal_proto_msgTypes[56].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[64].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[57].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[65].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_journal_v1_journal_proto_rawDesc), len(file_volley_journal_v1_journal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   70,
+			NumMessages:   71,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
