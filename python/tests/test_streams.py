@@ -1,11 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tasks do not draw the same random numbers."""
 
+import random
 import subprocess
 import sys
 from pathlib import Path
+from typing import Any
 
 import pytest
+
+import volley
 
 NOISE = """
 import numpy as np
@@ -85,3 +89,11 @@ for table in "ab":
     print(*volley.map_batches(add, [{"n": 0}], to=table).results().arrow()["x"].to_pylist())
 """
     assert len(set(run_script(script))) == 2
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("params", [[{"n": 1}, {"n": 1}], {"n": [1, 1]}])
+def test_equal_points_of_a_function_that_draws_are_refused(params: Any) -> None:
+    rng = random.Random(0)
+    with pytest.raises(ValueError, match="same random numbers"):
+        volley.sweep(lambda n: rng.random(), params)

@@ -72,6 +72,8 @@ def sweep(
         space[key] = _write_given_points(points)
     names = [*(space["params"] or ()), *(name for point in _listed_points(space, "points") for name in point)]
     check_parameters(fn, dict.fromkeys(names), may_lack="file" in space or isinstance(space["points"], Mapping))
+    if shipment.draws.exist:
+        _refuse_equal_points(space)
     keys: dict[str, Any] = {"sweep": {key: value for key, value in space.items() if value is not None}}
     column = "value"
     if metric is not None:
@@ -101,6 +103,13 @@ def sweep(
 def _finish_sweep(job: Job) -> None:
     if job._running_follower():
         job.wait(check=True)
+
+
+def _refuse_equal_points(space: dict[str, Any]) -> None:
+    """A point's random numbers follow from its values."""
+    for values in _listed_points(space, "points"), *(space["params"] or {}).values():
+        if isinstance(values, list | tuple) and len(set(map(_to_yaml, values))) < len(values):
+            raise ValueError('equal points would draw the same random numbers: list each once, and add a parameter such as {"repeat": 5}')
 
 
 def _write_given_points(given: GivenPoints | None) -> object:
