@@ -10,5 +10,9 @@
 // A value replaces those at its step and after it. This one rule serves a progress bar that repeats a step, a
 // task that goes back to a checkpoint, and an update that arrives twice.
 //
+// A task keeps its slot until its log is read, and a log may have a metric in each of ten million lines. So the search for
+// a name uses no regular expression, and reads lines that differ only in digits once (mentionFinder in mention_finder.go).
+// BenchmarkScanners measures it.
+//
 // Nothing here is safe for concurrent use.
 package metrichistory

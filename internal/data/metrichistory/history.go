@@ -238,8 +238,12 @@ func AppendRankedSteps(steps []uint64, s *volleyv1.MetricSeries, isMain bool) []
 
 func (s *series) add(step uint64, value float64) {
 	step = min(step, MaxStep)
-	at, _ := slices.BinarySearch(s.Steps, step)
-	s.Steps, s.Values = append(s.Steps[:at], step), append(s.Values[:at], value)
+	at := len(s.Steps)
+	if step <= LastStep(s.MetricSeries) {
+		at, _ = slices.BinarySearch(s.Steps, step)
+	}
+	s.Steps = append(s.Steps[:at], step)
+	s.Values = append(s.Values[:at], value)
 	for to := range s.changedFrom {
 		s.changedFrom[to] = min(s.changedFrom[to], step)
 	}
@@ -248,52 +252,89 @@ func (s *series) add(step uint64, value float64) {
 // thin keeps the values that scores need, those at the spared steps, which are ascending, and the first in each range of
 // 2^width steps, for the least width that leaves room.
 func (s *series) thin(spared []uint64) {
-	for width := 1; len(s.Steps) > thinnedValues && width <= bits.Len64(MaxStep); width++ {
-		if width == bits.Len64(MaxStep) {
-			spared = nil // the last round must leave room
-		}
-		isNeeded := s.markNeeded(spared)
-		kept := 1
-		for i := 1; i < len(s.Steps); i++ {
-			shift := min(width, max(bits.Len64(s.Steps[i])-1-earlyBits, 0))
-			if s.Steps[i]>>shift != s.Steps[kept-1]>>shift || i >= len(s.Steps)-KeptLast || isNeeded[i] {
-				s.Steps[kept], s.Values[kept] = s.Steps[i], s.Values[i]
-				kept++
-			}
-		}
-		s.Steps, s.Values = s.Steps[:kept], s.Values[:kept]
+	dropWidths := s.findDropWidths(spared)
+	width, leavesRoom := chooseWidth(dropWidths)
+	if !leavesRoom {
+		dropWidths = s.findDropWidths(nil)
 	}
+	kept := 0
+	for i, dropWidth := range dropWidths {
+		if dropWidth > width {
+			s.Steps[kept] = s.Steps[i]
+			s.Values[kept] = s.Values[i]
+			kept++
+		}
+	}
+	s.Steps = s.Steps[:kept]
+	s.Values = s.Values[:kept]
 }
 
-func (s *series) markNeeded(spared []uint64) []bool {
-	marked := make([]bool, len(s.Values))
+// maxWidth is that of a range with all steps, and neverDropped is above it.
+const (
+	maxWidth     = 50
+	neverDropped = maxWidth + 1
+)
+
+// findDropWidths returns for each value the least width at which thin drops it.
+func (s *series) findDropWidths(spared []uint64) []uint8 {
+	widths := make([]uint8, len(s.Steps))
+	before := s.Steps[0]
+	for i, step := range s.Steps {
+		shared := bits.Len64(step ^ before) // the width of the least range that has both
+		if shared >= bits.Len64(step)-earlyBits {
+			shared = neverDropped
+		}
+		widths[i] = uint8(shared)
+		before = step
+	}
+	widths[0] = neverDropped
+	for i := len(widths) - KeptLast; i < len(widths); i++ {
+		widths[i] = neverDropped
+	}
 	for _, i := range latestExtremes(s.Values, keptExtremes) {
-		marked[i] = true
+		widths[i] = neverDropped
 	}
 	for _, step := range spared {
 		if i, found := slices.BinarySearch(s.Steps, step); found {
-			marked[i] = true
+			widths[i] = neverDropped
 		}
 	}
-	return marked
+	return widths
+}
+
+func chooseWidth(dropWidths []uint8) (width uint8, leavesRoom bool) {
+	var dropped [neverDropped + 1]int
+	for _, w := range dropWidths {
+		dropped[w]++
+	}
+	left := len(dropWidths)
+	for width = 1; width < maxWidth; width++ {
+		left -= dropped[width]
+		if left <= thinnedValues {
+			return width, true
+		}
+	}
+	return maxWidth, false
 }
 
 // latestExtremes returns the positions of so many of the latest new lows, and of as many new highs. It takes both,
 // because a job that reuses the result may have another metric or goal.
-func latestExtremes(values []float64, count int) (positions []int) {
-	found := make([]int, 0, MaxValues+1)
-	for _, sign := range []float64{1, -1} {
-		found = found[:0]
-		lowest := math.Inf(1)
-		for i, v := range values {
-			if sign*v < lowest && !math.IsInf(v, 0) {
-				found = append(found, i)
-				lowest = sign * v
-			}
+func latestExtremes(values []float64, count int) []int {
+	lows := make([]int, 0, 4*keptExtremes)
+	highs := make([]int, 0, 4*keptExtremes)
+	lowest := math.Inf(1)
+	highest := math.Inf(-1)
+	for i, v := range values {
+		if v < lowest && !math.IsInf(v, 0) {
+			lows = append(lows, i)
+			lowest = v
 		}
-		positions = append(positions, found[max(len(found)-count, 0):]...)
+		if v > highest && !math.IsInf(v, 0) {
+			highs = append(highs, i)
+			highest = v
+		}
 	}
-	return positions
+	return slices.Concat(lows[max(len(lows)-count, 0):], highs[max(len(highs)-count, 0):])
 }
 
 // Encode returns series as a volleyv1.MetricHistory; nil if there are none.

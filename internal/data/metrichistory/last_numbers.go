@@ -5,6 +5,7 @@ package metrichistory
 import (
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 )
@@ -33,14 +34,14 @@ func FindPrintedNames(log []byte) (names []string) {
 
 // IsSameName reports whether logs are searched alike for two names, such as val/loss and Val_Loss.
 func IsSameName(a, b string) bool {
-	return newNameMatcher(a).name.String() == newNameMatcher(b).name.String()
+	return slices.Equal(newNameMatcher(a).words, newNameMatcher(b).words)
 }
 
 // NumberFinder reads the value of one name from the ends of logs.
-type NumberFinder struct{ matcher nameMatcher }
+type NumberFinder struct{ finder *mentionFinder }
 
 // NewNumberFinder takes one of FindPrintedNames.
-func NewNumberFinder(name string) NumberFinder { return NumberFinder{newNameMatcher(name)} }
+func NewNumberFinder(name string) NumberFinder { return NumberFinder{newMentionFinder(name)} }
 
 // FindLast returns the value of the name's last mention without a label, which is NaN unless it is one plain number.
 func (f NumberFinder) FindLast(log []byte) (value float64, isMentioned bool) {
@@ -53,11 +54,11 @@ func (f NumberFinder) FindLast(log []byte) (value float64, isMentioned bool) {
 }
 
 func (f NumberFinder) findInLine(line string) (value float64, isMentioned bool) {
-	for _, m := range f.matcher.findMentions(line) {
+	for _, m := range f.finder.findMentions(appendLower(nil, []byte(line))) {
 		if m.label != "" {
 			continue
 		}
-		if value, isNumber := parseNumber(m.number); isNumber {
+		if value, isNumber := parseNumber(string(m.number)); isNumber {
 			return value, true
 		}
 		return math.NaN(), true
@@ -65,13 +66,11 @@ func (f NumberFinder) findInLine(line string) (value float64, isMentioned bool) 
 	return math.NaN(), false
 }
 
+// listLines leaves out the empty ones.
 func listLines(log []byte) (lines []string) {
 	var buffer lineBuffer
-	takeLine := func(bool) {
-		line, _ := buffer.takeLine() // one that is too long is empty
-		lines = append(lines, line)
-	}
-	buffer.splitLines(log, takeLine)
-	takeLine(false)
+	buffer.splitBlocks(append(slices.Clip(log), '\n'), func(block []byte) {
+		lines = append(lines, strings.FieldsFunc(string(block), func(r rune) bool { return strings.ContainsRune(lineEndBytes, r) })...)
+	})
 	return lines
 }

@@ -57,6 +57,10 @@ func TestMetricIsFoundByName(t *testing.T) {
 		{"val_loss", "train loss: 1 val loss: 2", "[2]", ""},
 		{"val_loss", "[val] loss=2", "[2]", ""},
 		{"val_loss", "val/loss=2 best_val_loss=1", "[2]", ""},
+		{"top1", "top1=1 top5=2\ntop5=3 top1=4\ntop1=5 top5=6", "[1 4 5]", ""},
+		{"loss", "loss=1\rloss=1\rother\nloss=1", "[1 1]", ""},
+		{"loss", "loss=1\nloss=2 " + strings.Repeat("x", maxLine) + "\nloss=3", "[1 3]", ""},
+		{"größe", "45%|███▌  | GRÖßE=−1", "[-1]", ""},
 		{"acc", "acc: 91.2% accuracy: 1", "[91.2]", ""},
 	} {
 		s := NewNameScanner(tt.name)

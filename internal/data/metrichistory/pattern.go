@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/syntaxerror"
@@ -23,17 +24,16 @@ const (
 	maxLine    = 64 << 10
 )
 
-var (
-	terminalCodes = lazyregexp.New(`\x1b\[[0-9;?]*[A-Za-z]`)
-	// leadingNumber accepts "0.25]", "tensor(0.25)" and "0.25,acc=1", but not "0,25", "1/3" or "1.5k", which would be misread.
-	leadingNumber = lazyregexp.New(`(?i)^[\s'"]*(?:[a-z][\w.]*\()?([-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan|inf(?:inity)?))(?:$|\s|\W$|\W\D)`)
-)
+// leadingNumber accepts "0.25]", "tensor(0.25)" and "0.25,acc=1", but not "0,25", "1/3" or "1.5k", which would be misread.
+var leadingNumber = lazyregexp.New(`(?i)^[\s'"]*(?:[a-z][\w.]*\()?([-+]?(?:(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|nan|inf(?:inity)?))(?:$|\s|\W$|\W\D)`)
 
 // Pattern is a compiled volleyv1.Metric.pattern.
 type Pattern struct {
 	re *regexp.Regexp
 	// notFinite is re with groups that match NaN and infinity too. It only fills the groups that re leaves empty.
 	notFinite *regexp.Regexp
+	// required is a text that every match has. It may be empty.
+	required string
 	// names has the metric of each group, or stepGroup; empty: the group is not read.
 	names []string
 }
@@ -79,6 +79,7 @@ func CompilePattern(m *volleyv1.Metric) (*Pattern, error) {
 		p.names[unnamed] = m.GetName()
 	}
 	p.re, p.notFinite = widenValueGroups(re, p.names, withExponent), widenValueGroups(re, p.names, orNotFinite)
+	p.required = findRequiredText(re)
 	return p, nil
 }
 
@@ -108,23 +109,31 @@ type Scanner struct {
 
 // Write takes the next part of the stream. It never fails.
 func (s *Scanner) Write(b []byte) (int, error) {
-	s.line.splitLines(b, func(isNewline bool) {
-		s.EndLine()
-		if isNewline {
-			s.drawn = nil
-		}
-	})
+	s.line.splitBlocks(b, s.scanBlock)
 	return len(b), nil
 }
 
 // EndLine reads what follows the last end of a line. Call it when the stream has ended.
-func (s *Scanner) EndLine() {
-	line, ok := s.line.takeLine()
-	if !ok {
-		return
+func (s *Scanner) EndLine() { s.line.splitBlocks([]byte{'\r'}, s.scanBlock) }
+
+func (s *Scanner) scanBlock(block []byte) {
+	lines := string(block)
+	isAllFinite := !mayHaveNotFinite(lines)
+	for start := 0; start < len(lines); {
+		end := start + findLineEnd(block[start:])
+		if line := lines[start:end]; strings.Contains(line, s.Pattern.required) {
+			s.scanLine(line, !isAllFinite && mayHaveNotFinite(line))
+		}
+		if lines[end] == '\n' {
+			s.drawn = nil
+		}
+		start = end + 1
 	}
+}
+
+func (s *Scanner) scanLine(line string, searchesNotFinite bool) {
 	matches := s.Pattern.re.FindAllStringSubmatch(line, -1)
-	if mayHaveNotFinite(line) {
+	if searchesNotFinite {
 		matches = append(matches, s.Pattern.notFinite.FindAllStringSubmatch(line, -1)...)
 	}
 	if matches == nil {
@@ -184,13 +193,24 @@ func (s *Scanner) addGroups(groups []string) (err error) {
 
 // parseNumber returns NaN for all that is not a finite number, and false for what is no number at all.
 func parseNumber(text string) (float64, bool) {
+	if text == "" {
+		return math.NaN(), false
+	}
+	if unsigned := signs.skipOne(text); unsigned != "" && skipDecimal(unsigned) == "" { // the usual case
+		return toFinite(text), true
+	}
 	match := leadingNumber.FindStringSubmatch(text)
 	if match == nil {
 		return math.NaN(), false
 	}
-	v, err := strconv.ParseFloat(match[1], 64)
+	return toFinite(match[1]), true
+}
+
+// toFinite returns NaN for a number that is not finite.
+func toFinite(number string) float64 {
+	v, err := strconv.ParseFloat(number, 64)
 	if err != nil || math.IsInf(v, 0) { // "-nan", or too large
-		v = math.NaN()
+		return math.NaN()
 	}
-	return v, true
+	return v
 }

@@ -41,8 +41,24 @@ func widenValueGroups(re *regexp.Regexp, names []string, form string) *regexp.Re
 	return wider
 }
 
+// findRequiredText returns the longest plain text that a pattern has outside of groups and alternatives. Lines without it
+// need no search.
+func findRequiredText(re *regexp.Regexp) (longest string) {
+	tree, err := syntax.Parse(re.String(), syntax.Perl)
+	if err != nil || tree.Op != syntax.OpConcat {
+		return ""
+	}
+	for _, part := range tree.Sub {
+		isPlain := part.Op == syntax.OpLiteral && part.Flags&syntax.FoldCase == 0
+		if text := string(part.Rune); isPlain && len(text) > len(longest) {
+			longest = text
+		}
+	}
+	return longest
+}
+
 // mayHaveNotFinite spares most lines a second search.
 func mayHaveNotFinite(line string) bool {
-	line = strings.ToLower(line)
+	line = string(appendLower(make([]byte, 0, len(line)), []byte(line)))
 	return strings.Contains(line, "nan") || strings.Count(line, "inf") > strings.Count(line, "info")
 }
