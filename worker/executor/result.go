@@ -144,7 +144,12 @@ func (r *Result) setExit(res *runner.Result) {
 
 // setSelfReport adds what the task reported about itself.
 func (r *Result) setSelfReport(m *selfreport.Report, t *Task) {
-	r.history = t.Metrics.End(m, r.StartedAt, r.succeeded())
+	history, isCutShort := t.Metrics.End(m, r.StartedAt, r.succeeded())
+	r.history = history
+	if isCutShort && r.succeeded() {
+		r.Outcome = volleyv1.Outcome_OUTCOME_KILLED
+		r.addReason("it was stopped before its metric was read from its log")
+	}
 	sum := withScore(m.Finish(t.Spec.GetMetric().GetName()), t.Spec.GetMetric(), r.history)
 	r.Output, r.Metric, r.HasMetric = sum.Output, sum.Metric, sum.HasMetric
 	if r.Reason != "" && sum.Remarks != "" {

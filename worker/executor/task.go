@@ -371,6 +371,9 @@ func (t *Task) IsStopped() bool {
 	return t.stopped
 }
 
+// IsInterrupted reports whether the task was stopped by anything but its job's stop rule.
+func (t *Task) IsInterrupted() bool { return t.IsStopped() && !t.StoppedEarly.Load() }
+
 // HasEndedBeforeStop reports whether the task has ended by itself while Stop waited for its answers.
 func (t *Task) HasEndedBeforeStop() bool {
 	t.mu.Lock()
@@ -403,7 +406,7 @@ func (t *Task) ReadsSoFar() func() *volleyv1.Reads {
 
 // trackMetrics follows the metrics of a process that has started. socket and files may be nil.
 func (t *Task) trackMetrics(logs *output.Store, socket *tasksocket.Socket, files *metricfiles.Reader, resumed bool) {
-	t.Metrics.Begin(taskmetrics.Attempt{Spec: t.Spec, Lease: t.Lease, Ref: t.outputRef(), Logs: logs, Socket: socket, Files: files, Resumed: resumed})
+	t.Metrics.Begin(taskmetrics.Attempt{Task: t, Spec: t.Spec, Lease: t.Lease, Ref: t.outputRef(), Logs: logs, Socket: socket, Files: files, Resumed: resumed})
 }
 
 // setOnStop sets onStop and onKill, and calls them at once if Stop or Kill came first.

@@ -119,6 +119,8 @@ type Table struct {
 	tasks      map[uint64]position
 	// gathering has the rungs that only some tasks of a group have reached.
 	gathering map[groupRung]groupValue
+	// readsPrinted: values without steps may be printed ones, which stand in until a task reports values with steps.
+	readsPrinted, hasSteps bool
 }
 
 // rungValue is the score up to the first value at or after a rung.
@@ -154,12 +156,33 @@ func NewTable(spec *volleyv1.JobSpec) *Table {
 	return &Table{
 		rule: Of(spec), score: score.Of(spec.GetMetric()), groups: spec.GetNextInScoreGroup(), rungs: rungs, values: make([][]rungValue, len(rungs)),
 		finalSteps: map[uint64]bool{}, tasks: map[uint64]position{}, gathering: map[groupRung]groupValue{},
+		readsPrinted: metrichistory.ReadsByName(spec.GetMetric()),
 	}
+}
+
+// admit reports whether a series can be compared with those in the table. The tenth printed value is not that of step 10,
+// so the first series with steps replaces all printed ones.
+func (t *Table) admit(s *volleyv1.MetricSeries) bool {
+	switch {
+	case !t.readsPrinted, len(s.GetSteps()) == 0:
+	case s.GetCounted():
+		return !t.hasSteps
+	case !t.hasSteps:
+		t.hasSteps = true
+		clear(t.values)
+		clear(t.finalSteps)
+		clear(t.tasks)
+		clear(t.gathering)
+	}
+	return true
 }
 
 // Record takes all values that a task has so far; s may be nil. If its group has reached another rung with them,
 // Record returns the tasks of the group.
 func (t *Table) Record(task uint64, s *volleyv1.MetricSeries) (atRung []uint64) {
+	if !t.admit(s) {
+		return nil
+	}
 	p, best, members := t.tasks[task], math.Inf(1), t.groups.Members(task)
 	for i, step := range s.GetSteps() {
 		best, p.lastStep = min(best, t.rule.cost(s.Values[i])), step

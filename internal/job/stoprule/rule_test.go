@@ -117,3 +117,25 @@ func TestRungsCompareScores(t *testing.T) {
 		}
 	}
 }
+
+func TestValuesWithStepsReplacePrintedOnes(t *testing.T) {
+	t.Parallel()
+	table := NewTable(&volleyv1.JobSpec{
+		Metric: &volleyv1.Metric{Name: "loss", Goal: volleyv1.Goal_GOAL_MIN, Printed: true}, Stop: &volleyv1.StopRule{Method: median, MinTasks: 2},
+	})
+	for task, tt := range []struct {
+		value                float64
+		isPrinted, isStopped bool
+	}{
+		{1, true, false},
+		{2, true, true},
+		{5, false, false},
+		{9, true, false},
+		{6, false, true},
+	} {
+		table.Record(uint64(task), &volleyv1.MetricSeries{Counted: tt.isPrinted, Steps: []uint64{1}, Values: []float64{tt.value}})
+		if isStopped := table.Judge(uint64(task)) != nil; isStopped != tt.isStopped {
+			t.Errorf("task %d is stopped: %t, want %t", task, isStopped, tt.isStopped)
+		}
+	}
+}

@@ -10,7 +10,8 @@
 // moves to a blob.
 //
 // Logs are read from their files, so a slow pattern never holds a task up, and the next agent of an adopted task
-// finds the same values.
+// finds the same values. What is left when the process has ended is read before the task ends. An interruption does not
+// wait for that: the attempt then counts as stopped, since its score is unknown.
 //
 // A single value without a step makes no history, unless the job has `stop` or `checkpoint`. An attempt that does not
 // resume begins a new one. A pattern sees no line that maxOutput has dropped, ignores colours, and takes a carriage return

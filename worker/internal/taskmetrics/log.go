@@ -4,8 +4,6 @@ package taskmetrics
 
 import (
 	"github.com/volley-batch/volley/internal/data/metrichistory"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/worker/output"
 	"github.com/volley-batch/volley/worker/selfreport"
 )
 
@@ -19,7 +17,8 @@ type logMetrics struct {
 }
 
 // newLogMetrics returns nil for a job without a pattern.
-func newLogMetrics(m *volleyv1.Metric, store *output.Store, ref output.Ref) *logMetrics {
+func newLogMetrics(a *Attempt) *logMetrics {
+	m := a.Spec.GetMetric()
 	if m.GetPattern() == "" {
 		return nil
 	}
@@ -27,7 +26,7 @@ func newLogMetrics(m *volleyv1.Metric, store *output.Store, ref output.Ref) *log
 	if err != nil {
 		return nil // the coordinator accepts no such job
 	}
-	l := &logMetrics{logReader: logReader{store: store, ref: ref}, pattern: pattern, history: metrichistory.History{Main: m.GetName()}}
+	l := &logMetrics{logReader: newLogReader(a), pattern: pattern, history: metrichistory.History{Main: m.GetName()}}
 	for i := range l.scanners {
 		l.scanners[i] = metrichistory.Scanner{Pattern: pattern, History: &l.history}
 		l.sinks[i] = &l.scanners[i]
@@ -39,6 +38,9 @@ func newLogMetrics(m *volleyv1.Metric, store *output.Store, ref output.Ref) *log
 func (l *logMetrics) finish(report *selfreport.Report) {
 	if err := l.read(true); err != nil {
 		report.Warn(metrichistory.PatternFinding("the log cannot be read: " + err.Error()))
+	}
+	if l.isCutShort {
+		return
 	}
 	results, remarks := metrichistory.PrintedResults(&l.history, l.scanners[:])
 	for _, remark := range remarks {

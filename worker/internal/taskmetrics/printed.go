@@ -16,7 +16,7 @@ type printedMetric struct {
 }
 
 func newPrintedMetric(a *Attempt) *printedMetric {
-	p := &printedMetric{logReader: logReader{store: a.Logs, ref: a.Ref}, name: a.Spec.GetMetric().GetName()}
+	p := &printedMetric{logReader: newLogReader(a), name: a.Spec.GetMetric().GetName()}
 	for _, stream := range streams {
 		scanner := metrichistory.NewNameScanner(p.name)
 		p.scanners = append(p.scanners, scanner)
@@ -29,6 +29,9 @@ func newPrintedMetric(a *Attempt) *printedMetric {
 func (p *printedMetric) readValues(ended bool) (values *volleyv1.MetricSeries, doubt *volleyv1.Finding) {
 	if err := p.read(ended); err != nil {
 		return nil, metrichistory.UnreadLogFinding(p.name, err)
+	}
+	if p.isCutShort {
+		return nil, nil
 	}
 	return metrichistory.ChoosePrinted(p.scanners)
 }

@@ -3,6 +3,7 @@
 package taskmetrics
 
 import (
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,8 +23,12 @@ import (
 // maxAppended is the bytes of updates at checkpoints after which the thinned history replaces them.
 const maxAppended = 64 << 10
 
+// Interruptible is a task whose end may be awaited by a user or a node that shuts down.
+type Interruptible interface{ IsInterrupted() bool }
+
 // Attempt is what a Tracker follows.
 type Attempt struct {
+	Task   Interruptible
 	Spec   *volleyv1.JobSpec
 	Lease  uint64
 	Ref    output.Ref
@@ -67,7 +72,7 @@ func (t *Tracker) Begin(a Attempt) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.current = trackedAttempt{Attempt: a, log: newLogMetrics(a.Spec.GetMetric(), a.Logs, a.Ref), rungs: stoprule.Of(a.Spec).Rungs()}
+	t.current = trackedAttempt{Attempt: a, log: newLogMetrics(&a), rungs: stoprule.Of(a.Spec).Rungs()}
 	t.current.expectsSocket = t.usingSocket == a.Spec
 	t.fileSteps.Store(0)
 }
@@ -90,13 +95,14 @@ func (t *Tracker) Forget() {
 }
 
 // End adds what the attempt has printed or logged to its report, and returns its whole history; nil: it has none.
-func (t *Tracker) End(report *selfreport.Report, began time.Time, succeeded bool) *volleyv1.HistoryUpdate {
+// isCutShort says that the task was interrupted while much of its log was unread, so that its values are unknown.
+func (t *Tracker) End(report *selfreport.Report, began time.Time, succeeded bool) (_ *volleyv1.HistoryUpdate, isCutShort bool) {
 	t.mu.Lock()
 	a := t.current
 	t.current = trackedAttempt{}
 	t.mu.Unlock()
 	if a.Spec == nil {
-		return nil
+		return nil, false
 	}
 	if a.log != nil {
 		a.log.finish(report)
@@ -111,21 +117,13 @@ func (t *Tracker) End(report *selfreport.Report, began time.Time, succeeded bool
 	if a.printedSeries == nil {
 		report.Warn(remarkOnFiles)
 	}
-	hasJournaledPrinted := a.printed != nil && len(a.sentFileSeries[metrichistory.Journal]) > 0
-	if succeeded && a.Spec.GetStop() != nil && a.log == nil && len(a.fileSeries) == 0 && !a.Resumed && report.History.MainSeries() == nil {
+	if a.isCutShort() {
+		return nil, true
+	}
+	if succeeded && a.Spec.GetStop() != nil && !a.hasCurveForStop(report) {
 		report.Warn(finding.StopWithoutMetric.New("stop", "stop needs the metric while the task runs"))
 	}
-	all, _ := a.takeChanges(&report.History, metrichistory.Journal, true)
-	// An empty history keeps the score of earlier attempts, and takes back printed values that a result has overruled.
-	needsHistory := (a.Resumed && a.Spec.GetMetric() != nil) || hasJournaledPrinted
-	if len(all) == 0 && needsHistory {
-		all = append(all, &volleyv1.MetricSeries{Name: report.History.Main})
-	}
-	isCurve := func(s *volleyv1.MetricSeries) bool { return !s.GetCounted() || len(s.GetSteps()) > 1 }
-	if !slices.ContainsFunc(all, isCurve) && a.Spec.GetStop() == nil && a.Spec.GetCheckpoint() == nil {
-		return nil // single values are results, and a million tasks may have them
-	}
-	return a.updateOf(all, true)
+	return a.takeWholeHistory(report), false
 }
 
 func (t *Tracker) noteSource(a *trackedAttempt, report *selfreport.Report) {
@@ -218,6 +216,46 @@ type trackedAttempt struct {
 	printedSeries *volleyv1.MetricSeries
 }
 
+func (a *trackedAttempt) isCutShort() bool {
+	return (a.log != nil && a.log.isCutShort) || (a.printed != nil && a.printed.isCutShort)
+}
+
+func (a *trackedAttempt) hasCurveForStop(report *selfreport.Report) bool {
+	if a.log != nil || a.Resumed {
+		return true
+	}
+	return len(a.fileSeries) > 0 || a.printedSeries != nil || report.History.MainSeries() != nil
+}
+
+func (a *trackedAttempt) takeWholeHistory(report *selfreport.Report) *volleyv1.HistoryUpdate {
+	hasJournaledPrinted := a.printed != nil && len(a.sentFileSeries[metrichistory.Journal]) > 0
+	all, _ := a.takeChanges(&report.History, metrichistory.Journal, true)
+	if report.HasDiverged(report.History.Main) {
+		endWithNaN(all, report.History.Main)
+	}
+	// An empty history keeps the score of earlier attempts, and takes back printed values that a result has overruled.
+	needsHistory := (a.Resumed && a.Spec.GetMetric() != nil) || hasJournaledPrinted
+	if len(all) == 0 && needsHistory {
+		all = append(all, &volleyv1.MetricSeries{Name: report.History.Main})
+	}
+	isCurve := func(s *volleyv1.MetricSeries) bool { return !s.GetCounted() || len(s.GetSteps()) > 1 }
+	if !slices.ContainsFunc(all, isCurve) && a.Spec.GetStop() == nil && a.Spec.GetCheckpoint() == nil {
+		return nil // single values are results, and a million tasks may have them
+	}
+	return a.updateOf(all, true)
+}
+
+// endWithNaN lets scores and charts know of a result that is not finite, although the curve of the metric ends well.
+func endWithNaN(list []*volleyv1.MetricSeries, metric string) {
+	for _, s := range list {
+		isMetric := s.GetName() == metric || "metrics."+s.GetName() == metric
+		if last := len(s.GetValues()) - 1; isMetric && last >= 0 && !math.IsNaN(s.Values[last]) {
+			s.Steps = append(slices.Clip(s.Steps), s.Steps[last]+1)
+			s.Values = append(slices.Clip(s.Values), math.NaN())
+		}
+	}
+}
+
 // needsFiles is false once the job's metric has come from the socket.
 func (a *trackedAttempt) needsFiles() bool {
 	if a.Files == nil || a.Socket == nil {
@@ -260,29 +298,32 @@ func (a *trackedAttempt) reportFiles(report *selfreport.Report, began time.Time,
 	return remark
 }
 
-// followPrinted updates printedSeries while the task runs. A stop rule gets no such values: they have no steps, and a
-// better source may yet appear.
+// followPrinted updates printedSeries while the task runs.
 func (a *trackedAttempt) followPrinted() {
 	a.printedSeries = nil
-	mayLackMetric := !a.expectsSocket && a.needsFiles() && a.Files.MainSeries() == nil
-	if mayLackMetric && a.Spec.GetStop() == nil {
+	if !a.expectsSocket && a.needsFiles() && a.Files.MainSeries() == nil {
 		a.printedSeries, _ = a.readPrinted(false) // doubts are remarked on at the end
 	}
 }
 
-// reportPrinted adds the last printed value to a report that still lacks the job's metric.
+// reportPrinted adds the last printed value to a report that still lacks the job's metric. Beside a reported result, a
+// stop rule still gets the printed curve, with which it has to compare later tasks.
 func (a *trackedAttempt) reportPrinted(report *selfreport.Report, succeeded bool) {
 	a.printedSeries = nil
-	if !a.Spec.GetMetric().GetPrinted() || report.Has(report.History.Main) || report.History.MainSeries() != nil {
-		return
-	}
-	values, doubt := a.readPrinted(true)
-	if succeeded {
-		report.Warn(doubt)
-	}
-	if values != nil {
-		a.printedSeries = values
-		report.MergePrinted([]*volleyv1.MetricSeries{values})
+	hasLoggedCurve := a.Files != nil && a.Files.MainSeries() != nil
+	switch {
+	case !a.Spec.GetMetric().GetPrinted(), report.History.MainSeries() != nil:
+	case !report.Has(report.History.Main):
+		values, doubt := a.readPrinted(true)
+		if succeeded {
+			report.Warn(doubt)
+		}
+		if values != nil {
+			a.printedSeries = values
+			report.MergePrinted([]*volleyv1.MetricSeries{values})
+		}
+	case a.Spec.GetStop() != nil && !hasLoggedCurve:
+		a.printedSeries, _ = a.readPrinted(true)
 	}
 }
 
@@ -309,6 +350,8 @@ func (a *trackedAttempt) rungsReached() uint64 {
 	case len(a.rungs) == 0:
 	case a.log != nil:
 		s = a.log.history.MainSeries()
+	case a.printedSeries != nil:
+		s = a.printedSeries
 	case len(a.fileSeries) > 0:
 		s = a.Files.MainSeries()
 	case a.Socket != nil:
