@@ -1096,6 +1096,12 @@ func (c *Client) RerunSteps(ctx context.Context, id string, failedOnly bool, ste
 	return r.GetChildren(), err
 }
 
+// GroupJobs divides jobs into those that differ only in their parameters.
+func (c *Client) GroupJobs(ctx context.Context, ids []string) ([]*volleyv1.Experiment, error) {
+	r, err := call(ctx, c, "compare the jobs", c.jobs.GroupJobs, &volleyv1.GroupJobsRequest{JobIds: ids})
+	return r.GetExperiments(), err
+}
+
 // ExplainBriefly is Explain with reason and remedy only, which costs the coordinator less.
 func (c *Client) ExplainBriefly(ctx context.Context, id string) (*volleyv1.ExplainJobResponse, error) {
 	return call(ctx, c, "explain job "+id, c.jobs.ExplainJob, &volleyv1.ExplainJobRequest{JobId: id, Brief: true})

@@ -36,6 +36,8 @@ type comparison struct {
 	Jobs []*jobHeader
 	// tasks are those that the filter keeps.
 	tasks *query.Table
+	// experiments are set if the jobs are merged.
+	experiments []*volleyv1.Experiment
 	// By are those of Params that make a group, and Columns those of Values that are shown.
 	Params, By, Values, Columns []string
 	// Chosen are those of Series that are drawn.
@@ -108,6 +110,9 @@ func (c *comparison) countTasks() (total uint64) {
 
 func (c *comparison) IsMerged() bool { return c.Query("merge") != "" }
 
+// KeptApart says why jobs are not merged.
+func (c *comparison) KeptApart() []string { return query.DescribeExperiments(c.experiments) }
+
 func (c *comparison) grouping() query.Grouping {
 	g := query.Grouping{MergesJobs: c.IsMerged()}
 	for _, name := range c.By {
@@ -124,9 +129,14 @@ func (c *comparison) loadTasks() (err error) {
 	if c.countTasks() > maxQueriedRows {
 		return errTooManyRows(c.request, maxQueriedRows, strings.Join(c.jobIDs(), " "))
 	}
+	if c.IsMerged() && len(c.Jobs) > 1 {
+		if c.experiments, err = c.client.GroupJobs(c.Context(), c.jobIDs()); err != nil {
+			return err
+		}
+	}
 	var sources []query.JobRows
 	for _, h := range c.Jobs {
-		sources = append(sources, query.JobRows{Job: h.Job, Rows: resultQuery{jobHeader: h, maxRows: maxQueriedRows}.listRows})
+		sources = append(sources, query.JobRows{Job: h.Job, Rows: resultQuery{jobHeader: h, maxRows: maxQueriedRows}.listRows, Experiments: c.experiments})
 	}
 	c.tasks, err = query.LoadJobs(sources, export.Tasks)
 	if err != nil {
@@ -138,7 +148,9 @@ func (c *comparison) loadTasks() (err error) {
 
 // chooseGroups averages over seeds and the parameters of metric.over, until the form has been sent.
 func (c *comparison) chooseGroups() {
-	c.Params = slices.DeleteFunc(columnNames(c.tasks.Params()), func(name string) bool { return name == query.JobColumn && len(c.Jobs) > 1 })
+	c.Params = slices.DeleteFunc(columnNames(c.tasks.Params()), func(name string) bool {
+		return (name == query.JobColumn && len(c.Jobs) > 1) || (name == query.ExperimentColumn && len(c.experiments) > 1)
+	})
 	address := c.URL.Query()
 	isAveraged := func(name string) bool {
 		if address.Has("where") || address.Has("by") {
@@ -207,7 +219,7 @@ func (c *comparison) readCurves() (*query.Curves, error) {
 		for _, history := range histories[i] {
 			history.Series = slices.DeleteFunc(history.Series, func(s *volleyv1.MetricSeries) bool { return !slices.Contains(drawn, s.GetName()) })
 		}
-		sources = append(sources, query.JobRows{Job: h.Job, Rows: query.HistoryRows(render.Slice(histories[i]))})
+		sources = append(sources, query.JobRows{Job: h.Job, Rows: query.HistoryRows(render.Slice(histories[i])), Experiments: c.experiments})
 	}
 	steps, err := query.LoadJobs(sources, export.Records)
 	if err != nil {

@@ -35,6 +35,11 @@ func TestSweepsAreCompared(t *testing.T) {
 			t.Errorf("%s: the table has %q, want %q", choices, got, want)
 		}
 	}
+	edited := u.run("name: edited\nsweep: {params: {opt: [adam], seed: [7]}}"+sweepWithCurves, "train.sh", trainWithCurves+"; true")
+	apart := u.get("jobs/compare?merge=1&by=opt&column=loss&job="+first+"&job="+edited, "is kept apart: train.sh changed since job "+first)
+	if got := findGroups(apart, `<td class="[^"]*"><bdi>([^<]*)`); !strings.HasPrefix(got, first+" adam 3 ") {
+		t.Errorf("an edited program is averaged with the first: %q", got)
+	}
 	page := u.get("jobs/compare"+jobs+"&curve=acc", "acc by step", "base, adam (n = 3)", "volley results "+first+" "+second+" --by opt")
 	if strings.Count(page, "<polygon") != 3 || strings.Contains(page, "<b>a_") {
 		t.Errorf("want three bands, and no markup of a user:\n%s", page)

@@ -55,7 +55,9 @@ the duration of all attempts.
 If the job has not ended, it writes the results so far and says so on stderr.
 
 Several jobs give one table, with a column "job". --by keeps their rows apart, unless
---merge is given. With --by, Markdown and LaTeX have cells of mean ± standard deviation,
+--merge is given, which averages the jobs that differ only in parameters. Those with other
+code, data, packages, variables or commands stay apart, by the column "merged_jobs".
+With --by, Markdown and LaTeX have cells of mean ± standard deviation,
 and --history --plot draws mean curves with a band. --columns chooses the values.
 
 A map whose tasks have reported rows gets one row per record instead: its fields, its

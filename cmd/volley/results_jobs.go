@@ -27,6 +27,8 @@ type jobResults struct {
 	// inParts is nil if the coordinator has the rows.
 	inParts *partResults
 	split   splitTasks
+	// experiments are set if the jobs are merged.
+	experiments []*volleyv1.Experiment
 }
 
 // openResultsOfJobs finds the named jobs, and checks that their rows fit into one table.
@@ -46,7 +48,29 @@ func openResultsOfJobs(ctx context.Context, a *app, s *session, names []string, 
 			return nil, err
 		}
 	}
+	if o.merge && o.hasSeveralJobs {
+		return jobs, findExperiments(ctx, a, s, jobs)
+	}
 	return jobs, nil
+}
+
+// findExperiments asks which of the jobs may be merged, and says why others may not.
+func findExperiments(ctx context.Context, a *app, s *session, jobs []*jobResults) error {
+	var ids []string
+	for _, j := range jobs {
+		ids = append(ids, j.detail.Job.GetId())
+	}
+	experiments, err := s.GroupJobs(ctx, ids)
+	if err != nil {
+		return fmt.Errorf("--merge: %w", err)
+	}
+	for _, j := range jobs {
+		j.experiments = experiments
+	}
+	for _, line := range query.DescribeExperiments(experiments) {
+		fmt.Fprintln(a.err, line)
+	}
+	return nil
 }
 
 func checkLastJobFits(jobs []*jobResults, o resultsOptions) error {
@@ -143,7 +167,7 @@ func commonRowKind(jobs []*jobResults) export.RowKind {
 func loadResults(jobs []*jobResults) (*query.Table, error) {
 	var sources []query.JobRows
 	for _, j := range jobs {
-		sources = append(sources, query.JobRows{Job: j.detail.Job, Rows: j.rows})
+		sources = append(sources, query.JobRows{Job: j.detail.Job, Rows: j.rows, Experiments: j.experiments})
 	}
 	return query.LoadJobs(sources, commonRowKind(jobs))
 }

@@ -581,6 +581,15 @@ func (s *submitter) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (
 	return plan, err
 }
 
+// GroupJobs implements JobService.
+func (s *submitter) GroupJobs(ctx context.Context, req *volleyv1.GroupJobsRequest) (*volleyv1.GroupJobsResponse, error) {
+	experiments, err := planner.FindExperiments(ctx, s.engine, req.GetJobIds())
+	if err != nil {
+		return nil, err
+	}
+	return &volleyv1.GroupJobsResponse{Experiments: experiments}, nil
+}
+
 // planWork compares the work of a job with earlier jobs.
 func (s *submitter) planWork(ctx context.Context, req *volleyv1.PlanJobRequest) (*volleyv1.PlanJobResponse, error) {
 	if err := notify.CheckAsks(ctx, s.engine, req.GetSpec()); err != nil {

@@ -55,6 +55,7 @@ var accessRules = map[string]accessRule{
 	jobs + "ReadJobLogs":    {minRole: pki.Viewer},
 	jobs + "ListResults":    {minRole: pki.Viewer},
 	jobs + "ExplainJob":     {minRole: pki.Viewer},
+	jobs + "GroupJobs":      {minRole: pki.Viewer},
 
 	volleyv1.FlowService_GetFlow_FullMethodName:       {minRole: pki.Viewer},
 	volleyv1.FlowService_MarkStep_FullMethodName:      {minRole: pki.Submitter, writes: true},

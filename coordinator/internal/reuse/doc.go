@@ -32,6 +32,8 @@
 //
 // Last, a result is stale if a later job has overwritten its file (markOverwritten in outputs.go).
 //
+// [CompareStored] asks the same rules about two jobs that have both been submitted, before their results are averaged.
+//
 // A new rule needs a row in rules_test.go, which fails without one.
 //
 // # Evidence

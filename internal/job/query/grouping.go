@@ -12,7 +12,7 @@ import (
 type Grouping struct {
 	// By has the names of the columns in which the rows of a group agree.
 	By []string
-	// MergesJobs lets a group have rows of several jobs. Otherwise JobColumn is always among By.
+	// MergesJobs lets a group have rows of several jobs of one experiment. Otherwise JobColumn is always among By.
 	MergesJobs bool
 }
 
@@ -29,8 +29,17 @@ func (g Grouping) columnsOf(t *Table) (by []*Column, _ error) {
 		by = append(by, c)
 	}
 	by = withPerColumns(t, by)
-	if job := t.jobColumn(); job != nil && !g.MergesJobs && !slices.Contains(by, job) {
-		by = slices.Insert(by, 0, job)
+	apart := t.jobColumn()
+	switch {
+	case slices.Contains(by, apart):
+		return by, nil
+	case g.MergesJobs && t.hasExperiments:
+		apart = t.byKey[paramPrefix+ExperimentColumn]
+	case g.MergesJobs:
+		return by, nil
+	}
+	if apart != nil && !slices.Contains(by, apart) {
+		by = slices.Insert(by, 0, apart)
 	}
 	return by, nil
 }

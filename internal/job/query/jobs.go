@@ -14,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/export"
 	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/internal/job/score"
+	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -23,12 +24,27 @@ const (
 	JobColumn = "job"
 	// ownJobParam is what becomes of a parameter that has this name already.
 	ownJobParam = paramPrefix + JobColumn
+	// ExperimentColumn has the ids of the jobs whose rows may be merged with a row, unless that holds for all.
+	ExperimentColumn = "merged_jobs"
 )
 
 // JobRows are the rows of one job.
 type JobRows struct {
 	Job  *volleyv1.Job
 	Rows iter.Seq2[*volleyv1.Child, error]
+	// Experiments is the same for all jobs of a table. With fewer than two, any rows may be merged.
+	Experiments []*volleyv1.Experiment
+}
+
+// listLabels returns the names and values of the parameters that tell the rows of a job from those of others.
+func (j JobRows) listLabels(label string) [][2]string {
+	labels := [][2]string{{JobColumn, label}}
+	for _, e := range j.Experiments {
+		if len(j.Experiments) > 1 && slices.Contains(e.GetJobIds(), j.Job.GetId()) {
+			labels = append(labels, [2]string{ExperimentColumn, strings.Join(e.GetJobIds(), "+")})
+		}
+	}
+	return labels
 }
 
 // labeledJob is a job with its cell in JobColumn.
@@ -39,18 +55,19 @@ type labeledJob struct {
 
 // LoadJobs reads the rows of different jobs into one table, with the column JobColumn if there are several.
 func LoadJobs(sources []JobRows, kind export.RowKind) (*Table, error) {
-	t := &Table{kind: kind, jobs: labelJobs(sources), metric: commonMetric(sources)}
+	t := &Table{kind: kind, jobs: labelJobs(sources), metric: commonMetric(sources), hasExperiments: len(sources[0].Experiments) > 1}
 	if len(sources) == 1 {
 		return fillTable(t, sources[0].Rows)
 	}
 	return fillTable(t, func(yield func(*volleyv1.Child, error) bool) {
 		for i, source := range sources {
 			paramTypes := new("") // those of the job before do not hold
+			labels := source.listLabels(t.jobs[i].label)
 			for row, err := range source.Rows {
 				if err == nil {
 					paramTypes = cmp.Or(row.ParamTypes, paramTypes)
 					row.ParamTypes = paramTypes
-					row.Params = withJobParam(row.GetParams(), t.jobs[i].label)
+					row.Params = withLabels(row.GetParams(), labels)
 					if len(t.metric.GetOver()) == 0 { // means must not rank against single scores
 						row.ScoreGroup = nil
 					}
@@ -101,14 +118,17 @@ func scoresAlike(a, b *volleyv1.Metric) bool {
 	return a.GetName() == b.GetName() && score.Of(a) == score.Of(b)
 }
 
-func withJobParam(params, label string) string {
+// withLabels gives a prefix to a parameter that is named like a label.
+func withLabels(params string, labels [][2]string) string {
 	var joined objectBuilder
-	joined.addCell(JobColumn, Cell(sharding.StringValue(label).AppendJSON(nil)))
+	for _, label := range labels {
+		joined.addCell(label[0], Cell(sharding.StringValue(label[1]).AppendJSON(nil)))
+	}
 	members, _ := rows.AppendMembers(nil, params) // what is no object has no columns
 	for _, m := range members {
 		name := rows.Unquote(m.Key)
-		if name == JobColumn {
-			name = ownJobParam
+		if slices.ContainsFunc(labels, func(label [2]string) bool { return label[0] == name }) {
+			name = paramPrefix + name
 		}
 		joined.addCell(name, Cell(m.Value))
 	}
@@ -129,4 +149,14 @@ func describeMetrics(jobs []labeledJob) string {
 		parts = append(parts, j.label+": "+text)
 	}
 	return strings.Join(parts, "; ")
+}
+
+// DescribeExperiments says for each experiment but the first why its rows are kept apart.
+func DescribeExperiments(experiments []*volleyv1.Experiment) (lines []string) {
+	for _, e := range experiments {
+		if len(e.GetDifferences()) > 0 {
+			lines = append(lines, fmt.Sprintf("job %s is kept apart: %s", e.GetJobIds()[0], render.Clean(render.FirstNames(e.GetDifferences()))))
+		}
+	}
+	return lines
 }

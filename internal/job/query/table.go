@@ -30,6 +30,8 @@ type Table struct {
 	metric *volleyv1.Metric
 	// jobs is set by LoadJobs. With several, metric is the one that they share.
 	jobs []labeledJob
+	// hasExperiments: the rows have ExperimentColumn.
+	hasExperiments bool
 	// derived: the rows are groups or pairs, which have no index, state or times.
 	derived bool
 	columns []*Column

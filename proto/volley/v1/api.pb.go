@@ -1173,6 +1173,152 @@ func (x *PlanJobResponse) GetSweep() *Sweep {
 	return nil
 }
 
+type GroupJobsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most 1,000.
+	JobIds        []string `protobuf:"bytes,1,rep,name=job_ids,json=jobIds,proto3" json:"job_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupJobsRequest) Reset() {
+	*x = GroupJobsRequest{}
+	mi := &file_volley_v1_api_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupJobsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupJobsRequest) ProtoMessage() {}
+
+func (x *GroupJobsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupJobsRequest.ProtoReflect.Descriptor instead.
+func (*GroupJobsRequest) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *GroupJobsRequest) GetJobIds() []string {
+	if x != nil {
+		return x.JobIds
+	}
+	return nil
+}
+
+type GroupJobsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Each job is in one. That with the oldest job comes first.
+	Experiments   []*Experiment `protobuf:"bytes,1,rep,name=experiments,proto3" json:"experiments,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupJobsResponse) Reset() {
+	*x = GroupJobsResponse{}
+	mi := &file_volley_v1_api_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupJobsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupJobsResponse) ProtoMessage() {}
+
+func (x *GroupJobsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupJobsResponse.ProtoReflect.Descriptor instead.
+func (*GroupJobsResponse) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *GroupJobsResponse) GetExperiments() []*Experiment {
+	if x != nil {
+		return x.Experiments
+	}
+	return nil
+}
+
+// Experiment has jobs that differ in nothing that keeps a result from being reused.
+type Experiment struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The oldest first.
+	JobIds []string `protobuf:"bytes,1,rep,name=job_ids,json=jobIds,proto3" json:"job_ids,omitempty"`
+	// For users: what sets its first job apart from the experiments before it,
+	// e.g. "train.py changed since job 4".
+	Differences   []string `protobuf:"bytes,2,rep,name=differences,proto3" json:"differences,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Experiment) Reset() {
+	*x = Experiment{}
+	mi := &file_volley_v1_api_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Experiment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Experiment) ProtoMessage() {}
+
+func (x *Experiment) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Experiment.ProtoReflect.Descriptor instead.
+func (*Experiment) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Experiment) GetJobIds() []string {
+	if x != nil {
+		return x.JobIds
+	}
+	return nil
+}
+
+func (x *Experiment) GetDifferences() []string {
+	if x != nil {
+		return x.Differences
+	}
+	return nil
+}
+
 // RepeatedWork is finished work that a job does again.
 type RepeatedWork struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1191,7 +1337,7 @@ type RepeatedWork struct {
 
 func (x *RepeatedWork) Reset() {
 	*x = RepeatedWork{}
-	mi := &file_volley_v1_api_proto_msgTypes[4]
+	mi := &file_volley_v1_api_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1203,7 +1349,7 @@ func (x *RepeatedWork) String() string {
 func (*RepeatedWork) ProtoMessage() {}
 
 func (x *RepeatedWork) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[4]
+	mi := &file_volley_v1_api_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1216,7 +1362,7 @@ func (x *RepeatedWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepeatedWork.ProtoReflect.Descriptor instead.
 func (*RepeatedWork) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RepeatedWork) GetCount() uint64 {
@@ -1260,7 +1406,7 @@ type DeferredPlan struct {
 
 func (x *DeferredPlan) Reset() {
 	*x = DeferredPlan{}
-	mi := &file_volley_v1_api_proto_msgTypes[5]
+	mi := &file_volley_v1_api_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1272,7 +1418,7 @@ func (x *DeferredPlan) String() string {
 func (*DeferredPlan) ProtoMessage() {}
 
 func (x *DeferredPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[5]
+	mi := &file_volley_v1_api_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1285,7 +1431,7 @@ func (x *DeferredPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeferredPlan.ProtoReflect.Descriptor instead.
 func (*DeferredPlan) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DeferredPlan) GetDependsOn() []*Dependency {
@@ -1315,7 +1461,7 @@ type RunReason struct {
 
 func (x *RunReason) Reset() {
 	*x = RunReason{}
-	mi := &file_volley_v1_api_proto_msgTypes[6]
+	mi := &file_volley_v1_api_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1327,7 +1473,7 @@ func (x *RunReason) String() string {
 func (*RunReason) ProtoMessage() {}
 
 func (x *RunReason) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[6]
+	mi := &file_volley_v1_api_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1340,7 +1486,7 @@ func (x *RunReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunReason.ProtoReflect.Descriptor instead.
 func (*RunReason) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RunReason) GetFirst() uint64 {
@@ -1382,7 +1528,7 @@ type RecordPlan struct {
 
 func (x *RecordPlan) Reset() {
 	*x = RecordPlan{}
-	mi := &file_volley_v1_api_proto_msgTypes[7]
+	mi := &file_volley_v1_api_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1394,7 +1540,7 @@ func (x *RecordPlan) String() string {
 func (*RecordPlan) ProtoMessage() {}
 
 func (x *RecordPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[7]
+	mi := &file_volley_v1_api_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1407,7 +1553,7 @@ func (x *RecordPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordPlan.ProtoReflect.Descriptor instead.
 func (*RecordPlan) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RecordPlan) GetTotal() uint64 {
@@ -1485,7 +1631,7 @@ type DescribeJobsRequest struct {
 
 func (x *DescribeJobsRequest) Reset() {
 	*x = DescribeJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[8]
+	mi := &file_volley_v1_api_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1497,7 +1643,7 @@ func (x *DescribeJobsRequest) String() string {
 func (*DescribeJobsRequest) ProtoMessage() {}
 
 func (x *DescribeJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[8]
+	mi := &file_volley_v1_api_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1510,7 +1656,7 @@ func (x *DescribeJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeJobsRequest.ProtoReflect.Descriptor instead.
 func (*DescribeJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{8}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DescribeJobsRequest) GetJobIds() []string {
@@ -1576,7 +1722,7 @@ type DescribeJobsResponse struct {
 
 func (x *DescribeJobsResponse) Reset() {
 	*x = DescribeJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[9]
+	mi := &file_volley_v1_api_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1588,7 +1734,7 @@ func (x *DescribeJobsResponse) String() string {
 func (*DescribeJobsResponse) ProtoMessage() {}
 
 func (x *DescribeJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[9]
+	mi := &file_volley_v1_api_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1601,7 +1747,7 @@ func (x *DescribeJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeJobsResponse.ProtoReflect.Descriptor instead.
 func (*DescribeJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DescribeJobsResponse) GetJobs() []*JobDetail {
@@ -1651,7 +1797,7 @@ type JobDetail struct {
 
 func (x *JobDetail) Reset() {
 	*x = JobDetail{}
-	mi := &file_volley_v1_api_proto_msgTypes[10]
+	mi := &file_volley_v1_api_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1663,7 +1809,7 @@ func (x *JobDetail) String() string {
 func (*JobDetail) ProtoMessage() {}
 
 func (x *JobDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[10]
+	mi := &file_volley_v1_api_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1676,7 +1822,7 @@ func (x *JobDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobDetail.ProtoReflect.Descriptor instead.
 func (*JobDetail) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *JobDetail) GetJob() *Job {
@@ -1759,7 +1905,7 @@ type ReusedTasks struct {
 
 func (x *ReusedTasks) Reset() {
 	*x = ReusedTasks{}
-	mi := &file_volley_v1_api_proto_msgTypes[11]
+	mi := &file_volley_v1_api_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1771,7 +1917,7 @@ func (x *ReusedTasks) String() string {
 func (*ReusedTasks) ProtoMessage() {}
 
 func (x *ReusedTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[11]
+	mi := &file_volley_v1_api_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1784,7 +1930,7 @@ func (x *ReusedTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReusedTasks.ProtoReflect.Descriptor instead.
 func (*ReusedTasks) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReusedTasks) GetFirst() uint64 {
@@ -1837,7 +1983,7 @@ type SpotAdvice struct {
 
 func (x *SpotAdvice) Reset() {
 	*x = SpotAdvice{}
-	mi := &file_volley_v1_api_proto_msgTypes[12]
+	mi := &file_volley_v1_api_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1849,7 +1995,7 @@ func (x *SpotAdvice) String() string {
 func (*SpotAdvice) ProtoMessage() {}
 
 func (x *SpotAdvice) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[12]
+	mi := &file_volley_v1_api_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1862,7 +2008,7 @@ func (x *SpotAdvice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpotAdvice.ProtoReflect.Descriptor instead.
 func (*SpotAdvice) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SpotAdvice) GetTakenPerHour() float64 {
@@ -1961,7 +2107,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[13]
+	mi := &file_volley_v1_api_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1973,7 +2119,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[13]
+	mi := &file_volley_v1_api_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1986,7 +2132,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListJobsRequest) GetStates() []JobState {
@@ -2140,7 +2286,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[14]
+	mi := &file_volley_v1_api_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2152,7 +2298,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[14]
+	mi := &file_volley_v1_api_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2165,7 +2311,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListJobsResponse) GetJobs() []*Job {
@@ -2194,7 +2340,7 @@ type ListChildrenRequest struct {
 
 func (x *ListChildrenRequest) Reset() {
 	*x = ListChildrenRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[15]
+	mi := &file_volley_v1_api_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2206,7 +2352,7 @@ func (x *ListChildrenRequest) String() string {
 func (*ListChildrenRequest) ProtoMessage() {}
 
 func (x *ListChildrenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[15]
+	mi := &file_volley_v1_api_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2219,7 +2365,7 @@ func (x *ListChildrenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChildrenRequest.ProtoReflect.Descriptor instead.
 func (*ListChildrenRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListChildrenRequest) GetJobId() string {
@@ -2260,7 +2406,7 @@ type ListChildrenResponse struct {
 
 func (x *ListChildrenResponse) Reset() {
 	*x = ListChildrenResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[16]
+	mi := &file_volley_v1_api_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2272,7 +2418,7 @@ func (x *ListChildrenResponse) String() string {
 func (*ListChildrenResponse) ProtoMessage() {}
 
 func (x *ListChildrenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[16]
+	mi := &file_volley_v1_api_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2285,7 +2431,7 @@ func (x *ListChildrenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChildrenResponse.ProtoReflect.Descriptor instead.
 func (*ListChildrenResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListChildrenResponse) GetChildren() []*Child {
@@ -2313,7 +2459,7 @@ type WatchJobRequest struct {
 
 func (x *WatchJobRequest) Reset() {
 	*x = WatchJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[17]
+	mi := &file_volley_v1_api_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2325,7 +2471,7 @@ func (x *WatchJobRequest) String() string {
 func (*WatchJobRequest) ProtoMessage() {}
 
 func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[17]
+	mi := &file_volley_v1_api_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2338,7 +2484,7 @@ func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobRequest.ProtoReflect.Descriptor instead.
 func (*WatchJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *WatchJobRequest) GetJobId() string {
@@ -2364,7 +2510,7 @@ type WatchJobResponse struct {
 
 func (x *WatchJobResponse) Reset() {
 	*x = WatchJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[18]
+	mi := &file_volley_v1_api_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2376,7 +2522,7 @@ func (x *WatchJobResponse) String() string {
 func (*WatchJobResponse) ProtoMessage() {}
 
 func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[18]
+	mi := &file_volley_v1_api_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2389,7 +2535,7 @@ func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobResponse.ProtoReflect.Descriptor instead.
 func (*WatchJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *WatchJobResponse) GetJob() *Job {
@@ -2410,7 +2556,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[19]
+	mi := &file_volley_v1_api_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2422,7 +2568,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[19]
+	mi := &file_volley_v1_api_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2435,7 +2581,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CancelJobRequest) GetJobId() string {
@@ -2460,7 +2606,7 @@ type CancelJobResponse struct {
 
 func (x *CancelJobResponse) Reset() {
 	*x = CancelJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[20]
+	mi := &file_volley_v1_api_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2472,7 +2618,7 @@ func (x *CancelJobResponse) String() string {
 func (*CancelJobResponse) ProtoMessage() {}
 
 func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[20]
+	mi := &file_volley_v1_api_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2485,7 +2631,7 @@ func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{23}
 }
 
 type TerminateJobRequest struct {
@@ -2498,7 +2644,7 @@ type TerminateJobRequest struct {
 
 func (x *TerminateJobRequest) Reset() {
 	*x = TerminateJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[21]
+	mi := &file_volley_v1_api_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2510,7 +2656,7 @@ func (x *TerminateJobRequest) String() string {
 func (*TerminateJobRequest) ProtoMessage() {}
 
 func (x *TerminateJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[21]
+	mi := &file_volley_v1_api_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2523,7 +2669,7 @@ func (x *TerminateJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminateJobRequest.ProtoReflect.Descriptor instead.
 func (*TerminateJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *TerminateJobRequest) GetJobId() string {
@@ -2548,7 +2694,7 @@ type TerminateJobResponse struct {
 
 func (x *TerminateJobResponse) Reset() {
 	*x = TerminateJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[22]
+	mi := &file_volley_v1_api_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2560,7 +2706,7 @@ func (x *TerminateJobResponse) String() string {
 func (*TerminateJobResponse) ProtoMessage() {}
 
 func (x *TerminateJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[22]
+	mi := &file_volley_v1_api_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2573,7 +2719,7 @@ func (x *TerminateJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminateJobResponse.ProtoReflect.Descriptor instead.
 func (*TerminateJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{25}
 }
 
 // UpdateJobRequest changes the fields that are set, all of them or none.
@@ -2597,7 +2743,7 @@ type UpdateJobRequest struct {
 
 func (x *UpdateJobRequest) Reset() {
 	*x = UpdateJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[23]
+	mi := &file_volley_v1_api_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2609,7 +2755,7 @@ func (x *UpdateJobRequest) String() string {
 func (*UpdateJobRequest) ProtoMessage() {}
 
 func (x *UpdateJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[23]
+	mi := &file_volley_v1_api_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2622,7 +2768,7 @@ func (x *UpdateJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateJobRequest.ProtoReflect.Descriptor instead.
 func (*UpdateJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *UpdateJobRequest) GetJobId() string {
@@ -2675,7 +2821,7 @@ type UpdateJobResponse struct {
 
 func (x *UpdateJobResponse) Reset() {
 	*x = UpdateJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[24]
+	mi := &file_volley_v1_api_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2687,7 +2833,7 @@ func (x *UpdateJobResponse) String() string {
 func (*UpdateJobResponse) ProtoMessage() {}
 
 func (x *UpdateJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[24]
+	mi := &file_volley_v1_api_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2700,7 +2846,7 @@ func (x *UpdateJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateJobResponse.ProtoReflect.Descriptor instead.
 func (*UpdateJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{27}
 }
 
 type RerunJobRequest struct {
@@ -2725,7 +2871,7 @@ type RerunJobRequest struct {
 
 func (x *RerunJobRequest) Reset() {
 	*x = RerunJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[25]
+	mi := &file_volley_v1_api_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2737,7 +2883,7 @@ func (x *RerunJobRequest) String() string {
 func (*RerunJobRequest) ProtoMessage() {}
 
 func (x *RerunJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[25]
+	mi := &file_volley_v1_api_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2750,7 +2896,7 @@ func (x *RerunJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunJobRequest.ProtoReflect.Descriptor instead.
 func (*RerunJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RerunJobRequest) GetJobId() string {
@@ -2818,7 +2964,7 @@ type RerunJobResponse struct {
 
 func (x *RerunJobResponse) Reset() {
 	*x = RerunJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[26]
+	mi := &file_volley_v1_api_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2830,7 +2976,7 @@ func (x *RerunJobResponse) String() string {
 func (*RerunJobResponse) ProtoMessage() {}
 
 func (x *RerunJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[26]
+	mi := &file_volley_v1_api_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2843,7 +2989,7 @@ func (x *RerunJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunJobResponse.ProtoReflect.Descriptor instead.
 func (*RerunJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RerunJobResponse) GetChildren() uint64 {
@@ -2884,7 +3030,7 @@ type DeleteJobsRequest struct {
 
 func (x *DeleteJobsRequest) Reset() {
 	*x = DeleteJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[27]
+	mi := &file_volley_v1_api_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2896,7 +3042,7 @@ func (x *DeleteJobsRequest) String() string {
 func (*DeleteJobsRequest) ProtoMessage() {}
 
 func (x *DeleteJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[27]
+	mi := &file_volley_v1_api_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2909,7 +3055,7 @@ func (x *DeleteJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJobsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DeleteJobsRequest) GetJobIds() []string {
@@ -2927,7 +3073,7 @@ type DeleteJobsResponse struct {
 
 func (x *DeleteJobsResponse) Reset() {
 	*x = DeleteJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[28]
+	mi := &file_volley_v1_api_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2939,7 +3085,7 @@ func (x *DeleteJobsResponse) String() string {
 func (*DeleteJobsResponse) ProtoMessage() {}
 
 func (x *DeleteJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[28]
+	mi := &file_volley_v1_api_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2952,7 +3098,7 @@ func (x *DeleteJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJobsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{31}
 }
 
 type ReadLogsRequest struct {
@@ -2986,7 +3132,7 @@ type ReadLogsRequest struct {
 
 func (x *ReadLogsRequest) Reset() {
 	*x = ReadLogsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[29]
+	mi := &file_volley_v1_api_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2998,7 +3144,7 @@ func (x *ReadLogsRequest) String() string {
 func (*ReadLogsRequest) ProtoMessage() {}
 
 func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[29]
+	mi := &file_volley_v1_api_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3011,7 +3157,7 @@ func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReadLogsRequest) GetJobId() string {
@@ -3094,7 +3240,7 @@ type LogQuery struct {
 
 func (x *LogQuery) Reset() {
 	*x = LogQuery{}
-	mi := &file_volley_v1_api_proto_msgTypes[30]
+	mi := &file_volley_v1_api_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3106,7 +3252,7 @@ func (x *LogQuery) String() string {
 func (*LogQuery) ProtoMessage() {}
 
 func (x *LogQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[30]
+	mi := &file_volley_v1_api_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3119,7 +3265,7 @@ func (x *LogQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogQuery.ProtoReflect.Descriptor instead.
 func (*LogQuery) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LogQuery) GetStream() LogStream {
@@ -3172,7 +3318,7 @@ type LogExcerpt struct {
 
 func (x *LogExcerpt) Reset() {
 	*x = LogExcerpt{}
-	mi := &file_volley_v1_api_proto_msgTypes[31]
+	mi := &file_volley_v1_api_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3184,7 +3330,7 @@ func (x *LogExcerpt) String() string {
 func (*LogExcerpt) ProtoMessage() {}
 
 func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[31]
+	mi := &file_volley_v1_api_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3197,7 +3343,7 @@ func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogExcerpt.ProtoReflect.Descriptor instead.
 func (*LogExcerpt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LogExcerpt) GetData() []byte {
@@ -3254,7 +3400,7 @@ type LogTime struct {
 
 func (x *LogTime) Reset() {
 	*x = LogTime{}
-	mi := &file_volley_v1_api_proto_msgTypes[32]
+	mi := &file_volley_v1_api_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3266,7 +3412,7 @@ func (x *LogTime) String() string {
 func (*LogTime) ProtoMessage() {}
 
 func (x *LogTime) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[32]
+	mi := &file_volley_v1_api_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3279,7 +3425,7 @@ func (x *LogTime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogTime.ProtoReflect.Descriptor instead.
 func (*LogTime) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LogTime) GetSize() int64 {
@@ -3307,7 +3453,7 @@ type LogSizes struct {
 
 func (x *LogSizes) Reset() {
 	*x = LogSizes{}
-	mi := &file_volley_v1_api_proto_msgTypes[33]
+	mi := &file_volley_v1_api_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3319,7 +3465,7 @@ func (x *LogSizes) String() string {
 func (*LogSizes) ProtoMessage() {}
 
 func (x *LogSizes) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[33]
+	mi := &file_volley_v1_api_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3332,7 +3478,7 @@ func (x *LogSizes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogSizes.ProtoReflect.Descriptor instead.
 func (*LogSizes) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LogSizes) GetStdout() int64 {
@@ -3363,7 +3509,7 @@ type LogPosition struct {
 
 func (x *LogPosition) Reset() {
 	*x = LogPosition{}
-	mi := &file_volley_v1_api_proto_msgTypes[34]
+	mi := &file_volley_v1_api_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3375,7 +3521,7 @@ func (x *LogPosition) String() string {
 func (*LogPosition) ProtoMessage() {}
 
 func (x *LogPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[34]
+	mi := &file_volley_v1_api_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3388,7 +3534,7 @@ func (x *LogPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPosition.ProtoReflect.Descriptor instead.
 func (*LogPosition) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LogPosition) GetStream() LogStream {
@@ -3440,7 +3586,7 @@ type ReadLogsResponse struct {
 
 func (x *ReadLogsResponse) Reset() {
 	*x = ReadLogsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[35]
+	mi := &file_volley_v1_api_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3452,7 +3598,7 @@ func (x *ReadLogsResponse) String() string {
 func (*ReadLogsResponse) ProtoMessage() {}
 
 func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[35]
+	mi := &file_volley_v1_api_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3465,7 +3611,7 @@ func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ReadLogsResponse) GetStream() LogStream {
@@ -3538,7 +3684,7 @@ type ReadJobLogsRequest struct {
 
 func (x *ReadJobLogsRequest) Reset() {
 	*x = ReadJobLogsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[36]
+	mi := &file_volley_v1_api_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3550,7 +3696,7 @@ func (x *ReadJobLogsRequest) String() string {
 func (*ReadJobLogsRequest) ProtoMessage() {}
 
 func (x *ReadJobLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[36]
+	mi := &file_volley_v1_api_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3563,7 +3709,7 @@ func (x *ReadJobLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadJobLogsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ReadJobLogsRequest) GetJobId() string {
@@ -3638,7 +3784,7 @@ type ReadJobLogsResponse struct {
 
 func (x *ReadJobLogsResponse) Reset() {
 	*x = ReadJobLogsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[37]
+	mi := &file_volley_v1_api_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3650,7 +3796,7 @@ func (x *ReadJobLogsResponse) String() string {
 func (*ReadJobLogsResponse) ProtoMessage() {}
 
 func (x *ReadJobLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[37]
+	mi := &file_volley_v1_api_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3663,7 +3809,7 @@ func (x *ReadJobLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadJobLogsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ReadJobLogsResponse) GetLogs() []*TaskLog {
@@ -3691,7 +3837,7 @@ type TaskLog struct {
 
 func (x *TaskLog) Reset() {
 	*x = TaskLog{}
-	mi := &file_volley_v1_api_proto_msgTypes[38]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3703,7 +3849,7 @@ func (x *TaskLog) String() string {
 func (*TaskLog) ProtoMessage() {}
 
 func (x *TaskLog) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[38]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3716,7 +3862,7 @@ func (x *TaskLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLog.ProtoReflect.Descriptor instead.
 func (*TaskLog) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *TaskLog) GetIndex() uint64 {
@@ -3806,7 +3952,7 @@ type ListResultsRequest struct {
 
 func (x *ListResultsRequest) Reset() {
 	*x = ListResultsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[39]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3818,7 +3964,7 @@ func (x *ListResultsRequest) String() string {
 func (*ListResultsRequest) ProtoMessage() {}
 
 func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[39]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3831,7 +3977,7 @@ func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsRequest.ProtoReflect.Descriptor instead.
 func (*ListResultsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListResultsRequest) GetJobId() string {
@@ -3940,7 +4086,7 @@ type ListResultsResponse struct {
 
 func (x *ListResultsResponse) Reset() {
 	*x = ListResultsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3952,7 +4098,7 @@ func (x *ListResultsResponse) String() string {
 func (*ListResultsResponse) ProtoMessage() {}
 
 func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3965,7 +4111,7 @@ func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsResponse.ProtoReflect.Descriptor instead.
 func (*ListResultsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListResultsResponse) GetRows() []*Child {
@@ -4002,7 +4148,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4014,7 +4160,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4027,7 +4173,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ExplainJobRequest) GetJobId() string {
@@ -4102,7 +4248,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4114,7 +4260,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4127,7 +4273,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ExplainJobResponse) GetState() JobState {
@@ -4276,7 +4422,7 @@ type MachineWait struct {
 
 func (x *MachineWait) Reset() {
 	*x = MachineWait{}
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4288,7 +4434,7 @@ func (x *MachineWait) String() string {
 func (*MachineWait) ProtoMessage() {}
 
 func (x *MachineWait) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4301,7 +4447,7 @@ func (x *MachineWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineWait.ProtoReflect.Descriptor instead.
 func (*MachineWait) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *MachineWait) GetPool() string {
@@ -4344,7 +4490,7 @@ type RootCause struct {
 
 func (x *RootCause) Reset() {
 	*x = RootCause{}
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4356,7 +4502,7 @@ func (x *RootCause) String() string {
 func (*RootCause) ProtoMessage() {}
 
 func (x *RootCause) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4369,7 +4515,7 @@ func (x *RootCause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RootCause.ProtoReflect.Descriptor instead.
 func (*RootCause) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RootCause) GetJobId() string {
@@ -4421,7 +4567,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4433,7 +4579,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4446,7 +4592,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *FailureGroup) GetCount() uint64 {
@@ -4492,7 +4638,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4504,7 +4650,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4517,7 +4663,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
 }
 
 type ListNodesResponse struct {
@@ -4532,7 +4678,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4544,7 +4690,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4557,7 +4703,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -4634,7 +4780,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4646,7 +4792,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4659,7 +4805,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Node) GetId() string {
@@ -4894,7 +5040,7 @@ type DiskShortage struct {
 
 func (x *DiskShortage) Reset() {
 	*x = DiskShortage{}
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4906,7 +5052,7 @@ func (x *DiskShortage) String() string {
 func (*DiskShortage) ProtoMessage() {}
 
 func (x *DiskShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4919,7 +5065,7 @@ func (x *DiskShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskShortage.ProtoReflect.Descriptor instead.
 func (*DiskShortage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DiskShortage) GetPath() string {
@@ -4969,7 +5115,7 @@ type SpotPool struct {
 
 func (x *SpotPool) Reset() {
 	*x = SpotPool{}
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4981,7 +5127,7 @@ func (x *SpotPool) String() string {
 func (*SpotPool) ProtoMessage() {}
 
 func (x *SpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4994,7 +5140,7 @@ func (x *SpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpotPool.ProtoReflect.Descriptor instead.
 func (*SpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SpotPool) GetPool() string {
@@ -5049,7 +5195,7 @@ type ListDevicesRequest struct {
 
 func (x *ListDevicesRequest) Reset() {
 	*x = ListDevicesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5061,7 +5207,7 @@ func (x *ListDevicesRequest) String() string {
 func (*ListDevicesRequest) ProtoMessage() {}
 
 func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5074,7 +5220,7 @@ func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesRequest.ProtoReflect.Descriptor instead.
 func (*ListDevicesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ListDevicesRequest) GetNode() string {
@@ -5094,7 +5240,7 @@ type ListDevicesResponse struct {
 
 func (x *ListDevicesResponse) Reset() {
 	*x = ListDevicesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5106,7 +5252,7 @@ func (x *ListDevicesResponse) String() string {
 func (*ListDevicesResponse) ProtoMessage() {}
 
 func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5119,7 +5265,7 @@ func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesResponse.ProtoReflect.Descriptor instead.
 func (*ListDevicesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ListDevicesResponse) GetDevices() []*DeviceInfo {
@@ -5159,7 +5305,7 @@ type DeviceInfo struct {
 
 func (x *DeviceInfo) Reset() {
 	*x = DeviceInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5171,7 +5317,7 @@ func (x *DeviceInfo) String() string {
 func (*DeviceInfo) ProtoMessage() {}
 
 func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5184,7 +5330,7 @@ func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceInfo.ProtoReflect.Descriptor instead.
 func (*DeviceInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *DeviceInfo) GetUuid() string {
@@ -5335,7 +5481,7 @@ type DeviceSample struct {
 
 func (x *DeviceSample) Reset() {
 	*x = DeviceSample{}
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5347,7 +5493,7 @@ func (x *DeviceSample) String() string {
 func (*DeviceSample) ProtoMessage() {}
 
 func (x *DeviceSample) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5360,7 +5506,7 @@ func (x *DeviceSample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceSample.ProtoReflect.Descriptor instead.
 func (*DeviceSample) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DeviceSample) GetAt() int64 {
@@ -5453,7 +5599,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5465,7 +5611,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5478,7 +5624,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ListTasksRequest) GetNode() string {
@@ -5506,7 +5652,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5518,7 +5664,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5531,7 +5677,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ListTasksResponse) GetTasks() []*RunningTask {
@@ -5588,7 +5734,7 @@ type RunningTask struct {
 
 func (x *RunningTask) Reset() {
 	*x = RunningTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[57]
+	mi := &file_volley_v1_api_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5600,7 +5746,7 @@ func (x *RunningTask) String() string {
 func (*RunningTask) ProtoMessage() {}
 
 func (x *RunningTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[57]
+	mi := &file_volley_v1_api_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5613,7 +5759,7 @@ func (x *RunningTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningTask.ProtoReflect.Descriptor instead.
 func (*RunningTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RunningTask) GetTask() string {
@@ -5757,7 +5903,7 @@ type DeviceTask struct {
 
 func (x *DeviceTask) Reset() {
 	*x = DeviceTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[58]
+	mi := &file_volley_v1_api_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5769,7 +5915,7 @@ func (x *DeviceTask) String() string {
 func (*DeviceTask) ProtoMessage() {}
 
 func (x *DeviceTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[58]
+	mi := &file_volley_v1_api_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5782,7 +5928,7 @@ func (x *DeviceTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceTask.ProtoReflect.Descriptor instead.
 func (*DeviceTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{58}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *DeviceTask) GetTask() string {
@@ -5849,7 +5995,7 @@ type NodeGossip struct {
 
 func (x *NodeGossip) Reset() {
 	*x = NodeGossip{}
-	mi := &file_volley_v1_api_proto_msgTypes[59]
+	mi := &file_volley_v1_api_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5861,7 +6007,7 @@ func (x *NodeGossip) String() string {
 func (*NodeGossip) ProtoMessage() {}
 
 func (x *NodeGossip) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[59]
+	mi := &file_volley_v1_api_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5874,7 +6020,7 @@ func (x *NodeGossip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeGossip.ProtoReflect.Descriptor instead.
 func (*NodeGossip) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{59}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *NodeGossip) GetState() GossipState {
@@ -5990,7 +6136,7 @@ type GetServerInfoRequest struct {
 
 func (x *GetServerInfoRequest) Reset() {
 	*x = GetServerInfoRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[60]
+	mi := &file_volley_v1_api_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6002,7 +6148,7 @@ func (x *GetServerInfoRequest) String() string {
 func (*GetServerInfoRequest) ProtoMessage() {}
 
 func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[60]
+	mi := &file_volley_v1_api_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6015,7 +6161,7 @@ func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetServerInfoRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{60}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{63}
 }
 
 type GetServerInfoResponse struct {
@@ -6060,7 +6206,7 @@ type GetServerInfoResponse struct {
 
 func (x *GetServerInfoResponse) Reset() {
 	*x = GetServerInfoResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[61]
+	mi := &file_volley_v1_api_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6072,7 +6218,7 @@ func (x *GetServerInfoResponse) String() string {
 func (*GetServerInfoResponse) ProtoMessage() {}
 
 func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[61]
+	mi := &file_volley_v1_api_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6085,7 +6231,7 @@ func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetServerInfoResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *GetServerInfoResponse) GetVersion() string {
@@ -6219,7 +6365,7 @@ type ProcessUsage struct {
 
 func (x *ProcessUsage) Reset() {
 	*x = ProcessUsage{}
-	mi := &file_volley_v1_api_proto_msgTypes[62]
+	mi := &file_volley_v1_api_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6231,7 +6377,7 @@ func (x *ProcessUsage) String() string {
 func (*ProcessUsage) ProtoMessage() {}
 
 func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[62]
+	mi := &file_volley_v1_api_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6244,7 +6390,7 @@ func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessUsage.ProtoReflect.Descriptor instead.
 func (*ProcessUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{62}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ProcessUsage) GetPid() int64 {
@@ -6307,7 +6453,7 @@ type JournalInfo struct {
 
 func (x *JournalInfo) Reset() {
 	*x = JournalInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[63]
+	mi := &file_volley_v1_api_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6319,7 +6465,7 @@ func (x *JournalInfo) String() string {
 func (*JournalInfo) ProtoMessage() {}
 
 func (x *JournalInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[63]
+	mi := &file_volley_v1_api_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6332,7 +6478,7 @@ func (x *JournalInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalInfo.ProtoReflect.Descriptor instead.
 func (*JournalInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{63}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *JournalInfo) GetBatches() uint64 {
@@ -6385,7 +6531,7 @@ type SharedPaths struct {
 
 func (x *SharedPaths) Reset() {
 	*x = SharedPaths{}
-	mi := &file_volley_v1_api_proto_msgTypes[64]
+	mi := &file_volley_v1_api_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6397,7 +6543,7 @@ func (x *SharedPaths) String() string {
 func (*SharedPaths) ProtoMessage() {}
 
 func (x *SharedPaths) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[64]
+	mi := &file_volley_v1_api_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6410,7 +6556,7 @@ func (x *SharedPaths) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedPaths.ProtoReflect.Descriptor instead.
 func (*SharedPaths) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{64}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *SharedPaths) GetNodes() uint32 {
@@ -6448,7 +6594,7 @@ type FindMissingBlobsRequest struct {
 
 func (x *FindMissingBlobsRequest) Reset() {
 	*x = FindMissingBlobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[65]
+	mi := &file_volley_v1_api_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6460,7 +6606,7 @@ func (x *FindMissingBlobsRequest) String() string {
 func (*FindMissingBlobsRequest) ProtoMessage() {}
 
 func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[65]
+	mi := &file_volley_v1_api_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6473,7 +6619,7 @@ func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsRequest.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{65}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *FindMissingBlobsRequest) GetDigests() [][]byte {
@@ -6510,7 +6656,7 @@ type FindMissingBlobsResponse struct {
 
 func (x *FindMissingBlobsResponse) Reset() {
 	*x = FindMissingBlobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[66]
+	mi := &file_volley_v1_api_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6522,7 +6668,7 @@ func (x *FindMissingBlobsResponse) String() string {
 func (*FindMissingBlobsResponse) ProtoMessage() {}
 
 func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[66]
+	mi := &file_volley_v1_api_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6535,7 +6681,7 @@ func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsResponse.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{66}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *FindMissingBlobsResponse) GetDigests() [][]byte {
@@ -6570,7 +6716,7 @@ type PutBlobRequest struct {
 
 func (x *PutBlobRequest) Reset() {
 	*x = PutBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[67]
+	mi := &file_volley_v1_api_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6582,7 +6728,7 @@ func (x *PutBlobRequest) String() string {
 func (*PutBlobRequest) ProtoMessage() {}
 
 func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[67]
+	mi := &file_volley_v1_api_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6595,7 +6741,7 @@ func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobRequest.ProtoReflect.Descriptor instead.
 func (*PutBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{67}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *PutBlobRequest) GetDigest() []byte {
@@ -6634,7 +6780,7 @@ type PutBlobResponse struct {
 
 func (x *PutBlobResponse) Reset() {
 	*x = PutBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[68]
+	mi := &file_volley_v1_api_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6646,7 +6792,7 @@ func (x *PutBlobResponse) String() string {
 func (*PutBlobResponse) ProtoMessage() {}
 
 func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[68]
+	mi := &file_volley_v1_api_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6659,7 +6805,7 @@ func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobResponse.ProtoReflect.Descriptor instead.
 func (*PutBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{68}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{71}
 }
 
 type PutBlobsRequest struct {
@@ -6674,7 +6820,7 @@ type PutBlobsRequest struct {
 
 func (x *PutBlobsRequest) Reset() {
 	*x = PutBlobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[69]
+	mi := &file_volley_v1_api_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6686,7 +6832,7 @@ func (x *PutBlobsRequest) String() string {
 func (*PutBlobsRequest) ProtoMessage() {}
 
 func (x *PutBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[69]
+	mi := &file_volley_v1_api_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6699,7 +6845,7 @@ func (x *PutBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobsRequest.ProtoReflect.Descriptor instead.
 func (*PutBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{69}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *PutBlobsRequest) GetData() []byte {
@@ -6717,7 +6863,7 @@ type PutBlobsResponse struct {
 
 func (x *PutBlobsResponse) Reset() {
 	*x = PutBlobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[70]
+	mi := &file_volley_v1_api_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6729,7 +6875,7 @@ func (x *PutBlobsResponse) String() string {
 func (*PutBlobsResponse) ProtoMessage() {}
 
 func (x *PutBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[70]
+	mi := &file_volley_v1_api_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6742,7 +6888,7 @@ func (x *PutBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobsResponse.ProtoReflect.Descriptor instead.
 func (*PutBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{70}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{73}
 }
 
 type GetBlobRequest struct {
@@ -6756,7 +6902,7 @@ type GetBlobRequest struct {
 
 func (x *GetBlobRequest) Reset() {
 	*x = GetBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[71]
+	mi := &file_volley_v1_api_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6768,7 +6914,7 @@ func (x *GetBlobRequest) String() string {
 func (*GetBlobRequest) ProtoMessage() {}
 
 func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[71]
+	mi := &file_volley_v1_api_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6781,7 +6927,7 @@ func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobRequest.ProtoReflect.Descriptor instead.
 func (*GetBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{71}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *GetBlobRequest) GetDigest() []byte {
@@ -6809,7 +6955,7 @@ type GetBlobResponse struct {
 
 func (x *GetBlobResponse) Reset() {
 	*x = GetBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[72]
+	mi := &file_volley_v1_api_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6821,7 +6967,7 @@ func (x *GetBlobResponse) String() string {
 func (*GetBlobResponse) ProtoMessage() {}
 
 func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[72]
+	mi := &file_volley_v1_api_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6834,7 +6980,7 @@ func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobResponse.ProtoReflect.Descriptor instead.
 func (*GetBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{72}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *GetBlobResponse) GetData() []byte {
@@ -6861,7 +7007,7 @@ type GetBlobsRequest struct {
 
 func (x *GetBlobsRequest) Reset() {
 	*x = GetBlobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[73]
+	mi := &file_volley_v1_api_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6873,7 +7019,7 @@ func (x *GetBlobsRequest) String() string {
 func (*GetBlobsRequest) ProtoMessage() {}
 
 func (x *GetBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[73]
+	mi := &file_volley_v1_api_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6886,7 +7032,7 @@ func (x *GetBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobsRequest.ProtoReflect.Descriptor instead.
 func (*GetBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{73}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *GetBlobsRequest) GetDigests() [][]byte {
@@ -6905,7 +7051,7 @@ type GetBlobsResponse struct {
 
 func (x *GetBlobsResponse) Reset() {
 	*x = GetBlobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[74]
+	mi := &file_volley_v1_api_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6917,7 +7063,7 @@ func (x *GetBlobsResponse) String() string {
 func (*GetBlobsResponse) ProtoMessage() {}
 
 func (x *GetBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[74]
+	mi := &file_volley_v1_api_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6930,7 +7076,7 @@ func (x *GetBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobsResponse.ProtoReflect.Descriptor instead.
 func (*GetBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{74}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *GetBlobsResponse) GetBlobs() []*GetBlobsResponse_Blob {
@@ -6955,7 +7101,7 @@ type SummarizeTasksRequest struct {
 
 func (x *SummarizeTasksRequest) Reset() {
 	*x = SummarizeTasksRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[75]
+	mi := &file_volley_v1_api_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6967,7 +7113,7 @@ func (x *SummarizeTasksRequest) String() string {
 func (*SummarizeTasksRequest) ProtoMessage() {}
 
 func (x *SummarizeTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[75]
+	mi := &file_volley_v1_api_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6980,7 +7126,7 @@ func (x *SummarizeTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SummarizeTasksRequest.ProtoReflect.Descriptor instead.
 func (*SummarizeTasksRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{75}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *SummarizeTasksRequest) GetJobId() string {
@@ -7026,7 +7172,7 @@ type TaskPick struct {
 
 func (x *TaskPick) Reset() {
 	*x = TaskPick{}
-	mi := &file_volley_v1_api_proto_msgTypes[76]
+	mi := &file_volley_v1_api_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7038,7 +7184,7 @@ func (x *TaskPick) String() string {
 func (*TaskPick) ProtoMessage() {}
 
 func (x *TaskPick) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[76]
+	mi := &file_volley_v1_api_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7051,7 +7197,7 @@ func (x *TaskPick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskPick.ProtoReflect.Descriptor instead.
 func (*TaskPick) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{76}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *TaskPick) GetCategory() TaskCategory {
@@ -7094,7 +7240,7 @@ type SummarizeTasksResponse struct {
 
 func (x *SummarizeTasksResponse) Reset() {
 	*x = SummarizeTasksResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[77]
+	mi := &file_volley_v1_api_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7106,7 +7252,7 @@ func (x *SummarizeTasksResponse) String() string {
 func (*SummarizeTasksResponse) ProtoMessage() {}
 
 func (x *SummarizeTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[77]
+	mi := &file_volley_v1_api_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7119,7 +7265,7 @@ func (x *SummarizeTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SummarizeTasksResponse.ProtoReflect.Descriptor instead.
 func (*SummarizeTasksResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{77}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *SummarizeTasksResponse) GetRanges() []*TaskRange {
@@ -7147,7 +7293,7 @@ type TaskRange struct {
 
 func (x *TaskRange) Reset() {
 	*x = TaskRange{}
-	mi := &file_volley_v1_api_proto_msgTypes[78]
+	mi := &file_volley_v1_api_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7159,7 +7305,7 @@ func (x *TaskRange) String() string {
 func (*TaskRange) ProtoMessage() {}
 
 func (x *TaskRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[78]
+	mi := &file_volley_v1_api_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7172,7 +7318,7 @@ func (x *TaskRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRange.ProtoReflect.Descriptor instead.
 func (*TaskRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{78}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *TaskRange) GetFirstIndex() uint64 {
@@ -7200,7 +7346,7 @@ type PickedTasks struct {
 
 func (x *PickedTasks) Reset() {
 	*x = PickedTasks{}
-	mi := &file_volley_v1_api_proto_msgTypes[79]
+	mi := &file_volley_v1_api_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7212,7 +7358,7 @@ func (x *PickedTasks) String() string {
 func (*PickedTasks) ProtoMessage() {}
 
 func (x *PickedTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[79]
+	mi := &file_volley_v1_api_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7225,7 +7371,7 @@ func (x *PickedTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PickedTasks.ProtoReflect.Descriptor instead.
 func (*PickedTasks) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{79}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *PickedTasks) GetTasks() []*Child {
@@ -7246,7 +7392,7 @@ type GetBlobsResponse_Blob struct {
 
 func (x *GetBlobsResponse_Blob) Reset() {
 	*x = GetBlobsResponse_Blob{}
-	mi := &file_volley_v1_api_proto_msgTypes[81]
+	mi := &file_volley_v1_api_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7258,7 +7404,7 @@ func (x *GetBlobsResponse_Blob) String() string {
 func (*GetBlobsResponse_Blob) ProtoMessage() {}
 
 func (x *GetBlobsResponse_Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[81]
+	mi := &file_volley_v1_api_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7271,7 +7417,7 @@ func (x *GetBlobsResponse_Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobsResponse_Blob.ProtoReflect.Descriptor instead.
 func (*GetBlobsResponse_Blob) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{74, 0}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{77, 0}
 }
 
 func (x *GetBlobsResponse_Blob) GetDigest() []byte {
@@ -7351,7 +7497,15 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\rchanged_paths\x18\xd6\b \x03(\tR\fchangedPaths\x12/\n" +
 	"\x13resumes_for_outputs\x18\xd7\b \x01(\bR\x11resumesForOutputs\x124\n" +
 	"\brepeated\x18\xce\t \x01(\v2\x17.volley.v1.RepeatedWorkR\brepeated\x12'\n" +
-	"\x05sweep\x18\xcf\t \x01(\v2\x10.volley.v1.SweepR\x05sweep\"\x86\x01\n" +
+	"\x05sweep\x18\xcf\t \x01(\v2\x10.volley.v1.SweepR\x05sweep\"+\n" +
+	"\x10GroupJobsRequest\x12\x17\n" +
+	"\ajob_ids\x18\x01 \x03(\tR\x06jobIds\"L\n" +
+	"\x11GroupJobsResponse\x127\n" +
+	"\vexperiments\x18\x01 \x03(\v2\x15.volley.v1.ExperimentR\vexperiments\"G\n" +
+	"\n" +
+	"Experiment\x12\x17\n" +
+	"\ajob_ids\x18\x01 \x03(\tR\x06jobIds\x12 \n" +
+	"\vdifferences\x18\x02 \x03(\tR\vdifferences\"\x86\x01\n" +
 	"\fRepeatedWork\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x17\n" +
 	"\atask_ms\x18\x02 \x01(\x03R\x06taskMs\x12\x1d\n" +
@@ -7955,7 +8109,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x15TASK_CATEGORY_RUNNING\x10\x02\x12\x1b\n" +
 	"\x17TASK_CATEGORY_CANCELLED\x10\x03\x12\x19\n" +
 	"\x15TASK_CATEGORY_WAITING\x10\x04\x12\x1b\n" +
-	"\x17TASK_CATEGORY_SUCCEEDED\x10\x052\xff\t\n" +
+	"\x17TASK_CATEGORY_SUCCEEDED\x10\x052\xcc\n" +
+	"\n" +
 	"\n" +
 	"JobService\x12F\n" +
 	"\tSubmitJob\x12\x1b.volley.v1.SubmitJobRequest\x1a\x1c.volley.v1.SubmitJobResponse\x12T\n" +
@@ -7975,7 +8130,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\vListResults\x12\x1d.volley.v1.ListResultsRequest\x1a\x1e.volley.v1.ListResultsResponse\"\x03\x90\x02\x010\x01\x12N\n" +
 	"\n" +
 	"ExplainJob\x12\x1c.volley.v1.ExplainJobRequest\x1a\x1d.volley.v1.ExplainJobResponse\"\x03\x90\x02\x01\x12E\n" +
-	"\aPlanJob\x12\x19.volley.v1.PlanJobRequest\x1a\x1a.volley.v1.PlanJobResponse\"\x03\x90\x02\x012\xd6\x02\n" +
+	"\aPlanJob\x12\x19.volley.v1.PlanJobRequest\x1a\x1a.volley.v1.PlanJobResponse\"\x03\x90\x02\x01\x12K\n" +
+	"\tGroupJobs\x12\x1b.volley.v1.GroupJobsRequest\x1a\x1c.volley.v1.GroupJobsResponse\"\x03\x90\x02\x012\xd6\x02\n" +
 	"\x0eClusterService\x12K\n" +
 	"\tListNodes\x12\x1b.volley.v1.ListNodesRequest\x1a\x1c.volley.v1.ListNodesResponse\"\x03\x90\x02\x01\x12Q\n" +
 	"\vListDevices\x12\x1d.volley.v1.ListDevicesRequest\x1a\x1e.volley.v1.ListDevicesResponse\"\x03\x90\x02\x01\x12K\n" +
@@ -8001,7 +8157,7 @@ func file_volley_v1_api_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_api_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
+var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 85)
 var file_volley_v1_api_proto_goTypes = []any{
 	(JobSort)(0),                     // 0: volley.v1.JobSort
 	(LogStream)(0),                   // 1: volley.v1.LogStream
@@ -8016,261 +8172,267 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*SubmitJobResponse)(nil),        // 10: volley.v1.SubmitJobResponse
 	(*PlanJobRequest)(nil),           // 11: volley.v1.PlanJobRequest
 	(*PlanJobResponse)(nil),          // 12: volley.v1.PlanJobResponse
-	(*RepeatedWork)(nil),             // 13: volley.v1.RepeatedWork
-	(*DeferredPlan)(nil),             // 14: volley.v1.DeferredPlan
-	(*RunReason)(nil),                // 15: volley.v1.RunReason
-	(*RecordPlan)(nil),               // 16: volley.v1.RecordPlan
-	(*DescribeJobsRequest)(nil),      // 17: volley.v1.DescribeJobsRequest
-	(*DescribeJobsResponse)(nil),     // 18: volley.v1.DescribeJobsResponse
-	(*JobDetail)(nil),                // 19: volley.v1.JobDetail
-	(*ReusedTasks)(nil),              // 20: volley.v1.ReusedTasks
-	(*SpotAdvice)(nil),               // 21: volley.v1.SpotAdvice
-	(*ListJobsRequest)(nil),          // 22: volley.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),         // 23: volley.v1.ListJobsResponse
-	(*ListChildrenRequest)(nil),      // 24: volley.v1.ListChildrenRequest
-	(*ListChildrenResponse)(nil),     // 25: volley.v1.ListChildrenResponse
-	(*WatchJobRequest)(nil),          // 26: volley.v1.WatchJobRequest
-	(*WatchJobResponse)(nil),         // 27: volley.v1.WatchJobResponse
-	(*CancelJobRequest)(nil),         // 28: volley.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),        // 29: volley.v1.CancelJobResponse
-	(*TerminateJobRequest)(nil),      // 30: volley.v1.TerminateJobRequest
-	(*TerminateJobResponse)(nil),     // 31: volley.v1.TerminateJobResponse
-	(*UpdateJobRequest)(nil),         // 32: volley.v1.UpdateJobRequest
-	(*UpdateJobResponse)(nil),        // 33: volley.v1.UpdateJobResponse
-	(*RerunJobRequest)(nil),          // 34: volley.v1.RerunJobRequest
-	(*RerunJobResponse)(nil),         // 35: volley.v1.RerunJobResponse
-	(*DeleteJobsRequest)(nil),        // 36: volley.v1.DeleteJobsRequest
-	(*DeleteJobsResponse)(nil),       // 37: volley.v1.DeleteJobsResponse
-	(*ReadLogsRequest)(nil),          // 38: volley.v1.ReadLogsRequest
-	(*LogQuery)(nil),                 // 39: volley.v1.LogQuery
-	(*LogExcerpt)(nil),               // 40: volley.v1.LogExcerpt
-	(*LogTime)(nil),                  // 41: volley.v1.LogTime
-	(*LogSizes)(nil),                 // 42: volley.v1.LogSizes
-	(*LogPosition)(nil),              // 43: volley.v1.LogPosition
-	(*ReadLogsResponse)(nil),         // 44: volley.v1.ReadLogsResponse
-	(*ReadJobLogsRequest)(nil),       // 45: volley.v1.ReadJobLogsRequest
-	(*ReadJobLogsResponse)(nil),      // 46: volley.v1.ReadJobLogsResponse
-	(*TaskLog)(nil),                  // 47: volley.v1.TaskLog
-	(*ListResultsRequest)(nil),       // 48: volley.v1.ListResultsRequest
-	(*ListResultsResponse)(nil),      // 49: volley.v1.ListResultsResponse
-	(*ExplainJobRequest)(nil),        // 50: volley.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),       // 51: volley.v1.ExplainJobResponse
-	(*MachineWait)(nil),              // 52: volley.v1.MachineWait
-	(*RootCause)(nil),                // 53: volley.v1.RootCause
-	(*FailureGroup)(nil),             // 54: volley.v1.FailureGroup
-	(*ListNodesRequest)(nil),         // 55: volley.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),        // 56: volley.v1.ListNodesResponse
-	(*Node)(nil),                     // 57: volley.v1.Node
-	(*DiskShortage)(nil),             // 58: volley.v1.DiskShortage
-	(*SpotPool)(nil),                 // 59: volley.v1.SpotPool
-	(*ListDevicesRequest)(nil),       // 60: volley.v1.ListDevicesRequest
-	(*ListDevicesResponse)(nil),      // 61: volley.v1.ListDevicesResponse
-	(*DeviceInfo)(nil),               // 62: volley.v1.DeviceInfo
-	(*DeviceSample)(nil),             // 63: volley.v1.DeviceSample
-	(*ListTasksRequest)(nil),         // 64: volley.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),        // 65: volley.v1.ListTasksResponse
-	(*RunningTask)(nil),              // 66: volley.v1.RunningTask
-	(*DeviceTask)(nil),               // 67: volley.v1.DeviceTask
-	(*NodeGossip)(nil),               // 68: volley.v1.NodeGossip
-	(*GetServerInfoRequest)(nil),     // 69: volley.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),    // 70: volley.v1.GetServerInfoResponse
-	(*ProcessUsage)(nil),             // 71: volley.v1.ProcessUsage
-	(*JournalInfo)(nil),              // 72: volley.v1.JournalInfo
-	(*SharedPaths)(nil),              // 73: volley.v1.SharedPaths
-	(*FindMissingBlobsRequest)(nil),  // 74: volley.v1.FindMissingBlobsRequest
-	(*FindMissingBlobsResponse)(nil), // 75: volley.v1.FindMissingBlobsResponse
-	(*PutBlobRequest)(nil),           // 76: volley.v1.PutBlobRequest
-	(*PutBlobResponse)(nil),          // 77: volley.v1.PutBlobResponse
-	(*PutBlobsRequest)(nil),          // 78: volley.v1.PutBlobsRequest
-	(*PutBlobsResponse)(nil),         // 79: volley.v1.PutBlobsResponse
-	(*GetBlobRequest)(nil),           // 80: volley.v1.GetBlobRequest
-	(*GetBlobResponse)(nil),          // 81: volley.v1.GetBlobResponse
-	(*GetBlobsRequest)(nil),          // 82: volley.v1.GetBlobsRequest
-	(*GetBlobsResponse)(nil),         // 83: volley.v1.GetBlobsResponse
-	(*SummarizeTasksRequest)(nil),    // 84: volley.v1.SummarizeTasksRequest
-	(*TaskPick)(nil),                 // 85: volley.v1.TaskPick
-	(*SummarizeTasksResponse)(nil),   // 86: volley.v1.SummarizeTasksResponse
-	(*TaskRange)(nil),                // 87: volley.v1.TaskRange
-	(*PickedTasks)(nil),              // 88: volley.v1.PickedTasks
-	nil,                              // 89: volley.v1.DescribeJobsResponse.ExplanationsEntry
-	(*GetBlobsResponse_Blob)(nil),    // 90: volley.v1.GetBlobsResponse.Blob
-	(*JobSpec)(nil),                  // 91: volley.v1.JobSpec
-	(*Job)(nil),                      // 92: volley.v1.Job
-	(*GetFlowResponse)(nil),          // 93: volley.v1.GetFlowResponse
-	(*NodeProbe)(nil),                // 94: volley.v1.NodeProbe
-	(*Finding)(nil),                  // 95: volley.v1.Finding
-	(*Sweep)(nil),                    // 96: volley.v1.Sweep
-	(*Dependency)(nil),               // 97: volley.v1.Dependency
-	(*Child)(nil),                    // 98: volley.v1.Child
-	(*TaskPlace)(nil),                // 99: volley.v1.TaskPlace
-	(JobState)(0),                    // 100: volley.v1.JobState
-	(*Label)(nil),                    // 101: volley.v1.Label
-	(*Secret)(nil),                   // 102: volley.v1.Secret
-	(*LeftFilesQuery)(nil),           // 103: volley.v1.LeftFilesQuery
-	(*Cause)(nil),                    // 104: volley.v1.Cause
-	(*Turn)(nil),                     // 105: volley.v1.Turn
-	(BlockCause)(0),                  // 106: volley.v1.BlockCause
-	(*Wait)(nil),                     // 107: volley.v1.Wait
-	(*Silence)(nil),                  // 108: volley.v1.Silence
-	(*Stacks)(nil),                   // 109: volley.v1.Stacks
-	(*Reads)(nil),                    // 110: volley.v1.Reads
-	(*NodeFact)(nil),                 // 111: volley.v1.NodeFact
-	(*Resources)(nil),                // 112: volley.v1.Resources
-	(*ImageSupport)(nil),             // 113: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 114: volley.v1.Saving
-	(*MetricSeries)(nil),             // 115: volley.v1.MetricSeries
+	(*GroupJobsRequest)(nil),         // 13: volley.v1.GroupJobsRequest
+	(*GroupJobsResponse)(nil),        // 14: volley.v1.GroupJobsResponse
+	(*Experiment)(nil),               // 15: volley.v1.Experiment
+	(*RepeatedWork)(nil),             // 16: volley.v1.RepeatedWork
+	(*DeferredPlan)(nil),             // 17: volley.v1.DeferredPlan
+	(*RunReason)(nil),                // 18: volley.v1.RunReason
+	(*RecordPlan)(nil),               // 19: volley.v1.RecordPlan
+	(*DescribeJobsRequest)(nil),      // 20: volley.v1.DescribeJobsRequest
+	(*DescribeJobsResponse)(nil),     // 21: volley.v1.DescribeJobsResponse
+	(*JobDetail)(nil),                // 22: volley.v1.JobDetail
+	(*ReusedTasks)(nil),              // 23: volley.v1.ReusedTasks
+	(*SpotAdvice)(nil),               // 24: volley.v1.SpotAdvice
+	(*ListJobsRequest)(nil),          // 25: volley.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),         // 26: volley.v1.ListJobsResponse
+	(*ListChildrenRequest)(nil),      // 27: volley.v1.ListChildrenRequest
+	(*ListChildrenResponse)(nil),     // 28: volley.v1.ListChildrenResponse
+	(*WatchJobRequest)(nil),          // 29: volley.v1.WatchJobRequest
+	(*WatchJobResponse)(nil),         // 30: volley.v1.WatchJobResponse
+	(*CancelJobRequest)(nil),         // 31: volley.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),        // 32: volley.v1.CancelJobResponse
+	(*TerminateJobRequest)(nil),      // 33: volley.v1.TerminateJobRequest
+	(*TerminateJobResponse)(nil),     // 34: volley.v1.TerminateJobResponse
+	(*UpdateJobRequest)(nil),         // 35: volley.v1.UpdateJobRequest
+	(*UpdateJobResponse)(nil),        // 36: volley.v1.UpdateJobResponse
+	(*RerunJobRequest)(nil),          // 37: volley.v1.RerunJobRequest
+	(*RerunJobResponse)(nil),         // 38: volley.v1.RerunJobResponse
+	(*DeleteJobsRequest)(nil),        // 39: volley.v1.DeleteJobsRequest
+	(*DeleteJobsResponse)(nil),       // 40: volley.v1.DeleteJobsResponse
+	(*ReadLogsRequest)(nil),          // 41: volley.v1.ReadLogsRequest
+	(*LogQuery)(nil),                 // 42: volley.v1.LogQuery
+	(*LogExcerpt)(nil),               // 43: volley.v1.LogExcerpt
+	(*LogTime)(nil),                  // 44: volley.v1.LogTime
+	(*LogSizes)(nil),                 // 45: volley.v1.LogSizes
+	(*LogPosition)(nil),              // 46: volley.v1.LogPosition
+	(*ReadLogsResponse)(nil),         // 47: volley.v1.ReadLogsResponse
+	(*ReadJobLogsRequest)(nil),       // 48: volley.v1.ReadJobLogsRequest
+	(*ReadJobLogsResponse)(nil),      // 49: volley.v1.ReadJobLogsResponse
+	(*TaskLog)(nil),                  // 50: volley.v1.TaskLog
+	(*ListResultsRequest)(nil),       // 51: volley.v1.ListResultsRequest
+	(*ListResultsResponse)(nil),      // 52: volley.v1.ListResultsResponse
+	(*ExplainJobRequest)(nil),        // 53: volley.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),       // 54: volley.v1.ExplainJobResponse
+	(*MachineWait)(nil),              // 55: volley.v1.MachineWait
+	(*RootCause)(nil),                // 56: volley.v1.RootCause
+	(*FailureGroup)(nil),             // 57: volley.v1.FailureGroup
+	(*ListNodesRequest)(nil),         // 58: volley.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),        // 59: volley.v1.ListNodesResponse
+	(*Node)(nil),                     // 60: volley.v1.Node
+	(*DiskShortage)(nil),             // 61: volley.v1.DiskShortage
+	(*SpotPool)(nil),                 // 62: volley.v1.SpotPool
+	(*ListDevicesRequest)(nil),       // 63: volley.v1.ListDevicesRequest
+	(*ListDevicesResponse)(nil),      // 64: volley.v1.ListDevicesResponse
+	(*DeviceInfo)(nil),               // 65: volley.v1.DeviceInfo
+	(*DeviceSample)(nil),             // 66: volley.v1.DeviceSample
+	(*ListTasksRequest)(nil),         // 67: volley.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),        // 68: volley.v1.ListTasksResponse
+	(*RunningTask)(nil),              // 69: volley.v1.RunningTask
+	(*DeviceTask)(nil),               // 70: volley.v1.DeviceTask
+	(*NodeGossip)(nil),               // 71: volley.v1.NodeGossip
+	(*GetServerInfoRequest)(nil),     // 72: volley.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),    // 73: volley.v1.GetServerInfoResponse
+	(*ProcessUsage)(nil),             // 74: volley.v1.ProcessUsage
+	(*JournalInfo)(nil),              // 75: volley.v1.JournalInfo
+	(*SharedPaths)(nil),              // 76: volley.v1.SharedPaths
+	(*FindMissingBlobsRequest)(nil),  // 77: volley.v1.FindMissingBlobsRequest
+	(*FindMissingBlobsResponse)(nil), // 78: volley.v1.FindMissingBlobsResponse
+	(*PutBlobRequest)(nil),           // 79: volley.v1.PutBlobRequest
+	(*PutBlobResponse)(nil),          // 80: volley.v1.PutBlobResponse
+	(*PutBlobsRequest)(nil),          // 81: volley.v1.PutBlobsRequest
+	(*PutBlobsResponse)(nil),         // 82: volley.v1.PutBlobsResponse
+	(*GetBlobRequest)(nil),           // 83: volley.v1.GetBlobRequest
+	(*GetBlobResponse)(nil),          // 84: volley.v1.GetBlobResponse
+	(*GetBlobsRequest)(nil),          // 85: volley.v1.GetBlobsRequest
+	(*GetBlobsResponse)(nil),         // 86: volley.v1.GetBlobsResponse
+	(*SummarizeTasksRequest)(nil),    // 87: volley.v1.SummarizeTasksRequest
+	(*TaskPick)(nil),                 // 88: volley.v1.TaskPick
+	(*SummarizeTasksResponse)(nil),   // 89: volley.v1.SummarizeTasksResponse
+	(*TaskRange)(nil),                // 90: volley.v1.TaskRange
+	(*PickedTasks)(nil),              // 91: volley.v1.PickedTasks
+	nil,                              // 92: volley.v1.DescribeJobsResponse.ExplanationsEntry
+	(*GetBlobsResponse_Blob)(nil),    // 93: volley.v1.GetBlobsResponse.Blob
+	(*JobSpec)(nil),                  // 94: volley.v1.JobSpec
+	(*Job)(nil),                      // 95: volley.v1.Job
+	(*GetFlowResponse)(nil),          // 96: volley.v1.GetFlowResponse
+	(*NodeProbe)(nil),                // 97: volley.v1.NodeProbe
+	(*Finding)(nil),                  // 98: volley.v1.Finding
+	(*Sweep)(nil),                    // 99: volley.v1.Sweep
+	(*Dependency)(nil),               // 100: volley.v1.Dependency
+	(*Child)(nil),                    // 101: volley.v1.Child
+	(*TaskPlace)(nil),                // 102: volley.v1.TaskPlace
+	(JobState)(0),                    // 103: volley.v1.JobState
+	(*Label)(nil),                    // 104: volley.v1.Label
+	(*Secret)(nil),                   // 105: volley.v1.Secret
+	(*LeftFilesQuery)(nil),           // 106: volley.v1.LeftFilesQuery
+	(*Cause)(nil),                    // 107: volley.v1.Cause
+	(*Turn)(nil),                     // 108: volley.v1.Turn
+	(BlockCause)(0),                  // 109: volley.v1.BlockCause
+	(*Wait)(nil),                     // 110: volley.v1.Wait
+	(*Silence)(nil),                  // 111: volley.v1.Silence
+	(*Stacks)(nil),                   // 112: volley.v1.Stacks
+	(*Reads)(nil),                    // 113: volley.v1.Reads
+	(*NodeFact)(nil),                 // 114: volley.v1.NodeFact
+	(*Resources)(nil),                // 115: volley.v1.Resources
+	(*ImageSupport)(nil),             // 116: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 117: volley.v1.Saving
+	(*MetricSeries)(nil),             // 118: volley.v1.MetricSeries
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
-	91,  // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
-	92,  // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
-	91,  // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
-	16,  // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
-	15,  // 4: volley.v1.PlanJobResponse.run_reasons:type_name -> volley.v1.RunReason
-	14,  // 5: volley.v1.PlanJobResponse.deferred:type_name -> volley.v1.DeferredPlan
-	93,  // 6: volley.v1.PlanJobResponse.flow:type_name -> volley.v1.GetFlowResponse
-	73,  // 7: volley.v1.PlanJobResponse.shared_paths:type_name -> volley.v1.SharedPaths
-	94,  // 8: volley.v1.PlanJobResponse.probe:type_name -> volley.v1.NodeProbe
-	95,  // 9: volley.v1.PlanJobResponse.warnings:type_name -> volley.v1.Finding
-	13,  // 10: volley.v1.PlanJobResponse.repeated:type_name -> volley.v1.RepeatedWork
-	96,  // 11: volley.v1.PlanJobResponse.sweep:type_name -> volley.v1.Sweep
-	97,  // 12: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
-	19,  // 13: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
-	89,  // 14: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
-	92,  // 15: volley.v1.JobDetail.job:type_name -> volley.v1.Job
-	98,  // 16: volley.v1.JobDetail.child:type_name -> volley.v1.Child
-	91,  // 17: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
-	97,  // 18: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
-	21,  // 19: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
-	20,  // 20: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
-	99,  // 21: volley.v1.JobDetail.place:type_name -> volley.v1.TaskPlace
-	100, // 22: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
-	101, // 23: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
-	0,   // 24: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
-	92,  // 25: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
-	100, // 26: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
-	98,  // 27: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
-	92,  // 28: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
-	102, // 29: volley.v1.UpdateJobRequest.s3_credentials:type_name -> volley.v1.Secret
-	95,  // 30: volley.v1.RerunJobResponse.warnings:type_name -> volley.v1.Finding
-	1,   // 31: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
-	43,  // 32: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
-	39,  // 33: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
-	103, // 34: volley.v1.ReadLogsRequest.left_files:type_name -> volley.v1.LeftFilesQuery
-	1,   // 35: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
-	41,  // 36: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
-	42,  // 37: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
-	42,  // 38: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
-	42,  // 39: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
-	1,   // 40: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
-	1,   // 41: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
-	40,  // 42: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
-	100, // 43: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
-	1,   // 44: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
-	47,  // 45: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
-	1,   // 46: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
-	100, // 47: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
-	2,   // 48: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
-	98,  // 49: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
-	100, // 50: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
-	3,   // 51: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
-	104, // 52: volley.v1.ExplainJobResponse.failure:type_name -> volley.v1.Cause
-	54,  // 53: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
-	54,  // 54: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
-	105, // 55: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
-	106, // 56: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
-	53,  // 57: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
-	52,  // 58: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
-	107, // 59: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
-	108, // 60: volley.v1.ExplainJobResponse.silence:type_name -> volley.v1.Silence
-	109, // 61: volley.v1.ExplainJobResponse.stacks:type_name -> volley.v1.Stacks
-	110, // 62: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
-	111, // 63: volley.v1.ExplainJobResponse.node_facts:type_name -> volley.v1.NodeFact
-	95,  // 64: volley.v1.ExplainJobResponse.warnings:type_name -> volley.v1.Finding
-	4,   // 65: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
-	51,  // 66: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
-	57,  // 67: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	57,  // 68: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	5,   // 69: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	112, // 70: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	112, // 71: volley.v1.Node.used:type_name -> volley.v1.Resources
-	101, // 72: volley.v1.Node.labels:type_name -> volley.v1.Label
-	68,  // 73: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	59,  // 74: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	58,  // 75: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	113, // 76: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	62,  // 77: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	6,   // 78: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	63,  // 79: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	67,  // 80: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	66,  // 81: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	112, // 82: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	114, // 83: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	115, // 84: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
-	7,   // 85: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	71,  // 86: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	72,  // 87: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	90,  // 88: volley.v1.GetBlobsResponse.blobs:type_name -> volley.v1.GetBlobsResponse.Blob
-	85,  // 89: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
-	8,   // 90: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
-	87,  // 91: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
-	88,  // 92: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
-	98,  // 93: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
-	51,  // 94: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
-	9,   // 95: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	17,  // 96: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	22,  // 97: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	24,  // 98: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	84,  // 99: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
-	26,  // 100: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	28,  // 101: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	30,  // 102: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	32,  // 103: volley.v1.JobService.UpdateJob:input_type -> volley.v1.UpdateJobRequest
-	34,  // 104: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	36,  // 105: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	38,  // 106: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	45,  // 107: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	48,  // 108: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	50,  // 109: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	11,  // 110: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	55,  // 111: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	60,  // 112: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	64,  // 113: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	69,  // 114: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	74,  // 115: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	76,  // 116: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	78,  // 117: volley.v1.BlobService.PutBlobs:input_type -> volley.v1.PutBlobsRequest
-	80,  // 118: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	82,  // 119: volley.v1.BlobService.GetBlobs:input_type -> volley.v1.GetBlobsRequest
-	10,  // 120: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	18,  // 121: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	23,  // 122: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	25,  // 123: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	86,  // 124: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
-	27,  // 125: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	29,  // 126: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	31,  // 127: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	33,  // 128: volley.v1.JobService.UpdateJob:output_type -> volley.v1.UpdateJobResponse
-	35,  // 129: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	37,  // 130: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	44,  // 131: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	46,  // 132: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	49,  // 133: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	51,  // 134: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	12,  // 135: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	56,  // 136: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	61,  // 137: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	65,  // 138: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	70,  // 139: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	75,  // 140: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	77,  // 141: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	79,  // 142: volley.v1.BlobService.PutBlobs:output_type -> volley.v1.PutBlobsResponse
-	81,  // 143: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	83,  // 144: volley.v1.BlobService.GetBlobs:output_type -> volley.v1.GetBlobsResponse
-	120, // [120:145] is the sub-list for method output_type
-	95,  // [95:120] is the sub-list for method input_type
-	95,  // [95:95] is the sub-list for extension type_name
-	95,  // [95:95] is the sub-list for extension extendee
-	0,   // [0:95] is the sub-list for field type_name
+	94,  // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
+	95,  // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
+	94,  // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
+	19,  // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
+	18,  // 4: volley.v1.PlanJobResponse.run_reasons:type_name -> volley.v1.RunReason
+	17,  // 5: volley.v1.PlanJobResponse.deferred:type_name -> volley.v1.DeferredPlan
+	96,  // 6: volley.v1.PlanJobResponse.flow:type_name -> volley.v1.GetFlowResponse
+	76,  // 7: volley.v1.PlanJobResponse.shared_paths:type_name -> volley.v1.SharedPaths
+	97,  // 8: volley.v1.PlanJobResponse.probe:type_name -> volley.v1.NodeProbe
+	98,  // 9: volley.v1.PlanJobResponse.warnings:type_name -> volley.v1.Finding
+	16,  // 10: volley.v1.PlanJobResponse.repeated:type_name -> volley.v1.RepeatedWork
+	99,  // 11: volley.v1.PlanJobResponse.sweep:type_name -> volley.v1.Sweep
+	15,  // 12: volley.v1.GroupJobsResponse.experiments:type_name -> volley.v1.Experiment
+	100, // 13: volley.v1.DeferredPlan.depends_on:type_name -> volley.v1.Dependency
+	22,  // 14: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
+	92,  // 15: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
+	95,  // 16: volley.v1.JobDetail.job:type_name -> volley.v1.Job
+	101, // 17: volley.v1.JobDetail.child:type_name -> volley.v1.Child
+	94,  // 18: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
+	100, // 19: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
+	24,  // 20: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
+	23,  // 21: volley.v1.JobDetail.reused:type_name -> volley.v1.ReusedTasks
+	102, // 22: volley.v1.JobDetail.place:type_name -> volley.v1.TaskPlace
+	103, // 23: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
+	104, // 24: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
+	0,   // 25: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
+	95,  // 26: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
+	103, // 27: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
+	101, // 28: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
+	95,  // 29: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
+	105, // 30: volley.v1.UpdateJobRequest.s3_credentials:type_name -> volley.v1.Secret
+	98,  // 31: volley.v1.RerunJobResponse.warnings:type_name -> volley.v1.Finding
+	1,   // 32: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
+	46,  // 33: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
+	42,  // 34: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
+	106, // 35: volley.v1.ReadLogsRequest.left_files:type_name -> volley.v1.LeftFilesQuery
+	1,   // 36: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
+	44,  // 37: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
+	45,  // 38: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
+	45,  // 39: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
+	45,  // 40: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
+	1,   // 41: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
+	1,   // 42: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
+	43,  // 43: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
+	103, // 44: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
+	1,   // 45: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
+	50,  // 46: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
+	1,   // 47: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
+	103, // 48: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
+	2,   // 49: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
+	101, // 50: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
+	103, // 51: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
+	3,   // 52: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
+	107, // 53: volley.v1.ExplainJobResponse.failure:type_name -> volley.v1.Cause
+	57,  // 54: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
+	57,  // 55: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
+	108, // 56: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
+	109, // 57: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
+	56,  // 58: volley.v1.ExplainJobResponse.cause:type_name -> volley.v1.RootCause
+	55,  // 59: volley.v1.ExplainJobResponse.machine_waits:type_name -> volley.v1.MachineWait
+	110, // 60: volley.v1.ExplainJobResponse.waits:type_name -> volley.v1.Wait
+	111, // 61: volley.v1.ExplainJobResponse.silence:type_name -> volley.v1.Silence
+	112, // 62: volley.v1.ExplainJobResponse.stacks:type_name -> volley.v1.Stacks
+	113, // 63: volley.v1.ExplainJobResponse.reads:type_name -> volley.v1.Reads
+	114, // 64: volley.v1.ExplainJobResponse.node_facts:type_name -> volley.v1.NodeFact
+	98,  // 65: volley.v1.ExplainJobResponse.warnings:type_name -> volley.v1.Finding
+	4,   // 66: volley.v1.MachineWait.cause:type_name -> volley.v1.MachineCause
+	54,  // 67: volley.v1.RootCause.explanation:type_name -> volley.v1.ExplainJobResponse
+	60,  // 68: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	60,  // 69: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	5,   // 70: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	115, // 71: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	115, // 72: volley.v1.Node.used:type_name -> volley.v1.Resources
+	104, // 73: volley.v1.Node.labels:type_name -> volley.v1.Label
+	71,  // 74: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	62,  // 75: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	61,  // 76: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	116, // 77: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	65,  // 78: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	6,   // 79: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	66,  // 80: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	70,  // 81: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	69,  // 82: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	115, // 83: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	117, // 84: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	118, // 85: volley.v1.RunningTask.metric:type_name -> volley.v1.MetricSeries
+	7,   // 86: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	74,  // 87: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	75,  // 88: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	93,  // 89: volley.v1.GetBlobsResponse.blobs:type_name -> volley.v1.GetBlobsResponse.Blob
+	88,  // 90: volley.v1.SummarizeTasksRequest.picks:type_name -> volley.v1.TaskPick
+	8,   // 91: volley.v1.TaskPick.category:type_name -> volley.v1.TaskCategory
+	90,  // 92: volley.v1.SummarizeTasksResponse.ranges:type_name -> volley.v1.TaskRange
+	91,  // 93: volley.v1.SummarizeTasksResponse.picked:type_name -> volley.v1.PickedTasks
+	101, // 94: volley.v1.PickedTasks.tasks:type_name -> volley.v1.Child
+	54,  // 95: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	9,   // 96: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	20,  // 97: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	25,  // 98: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	27,  // 99: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	87,  // 100: volley.v1.JobService.SummarizeTasks:input_type -> volley.v1.SummarizeTasksRequest
+	29,  // 101: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	31,  // 102: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	33,  // 103: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	35,  // 104: volley.v1.JobService.UpdateJob:input_type -> volley.v1.UpdateJobRequest
+	37,  // 105: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	39,  // 106: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	41,  // 107: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	48,  // 108: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	51,  // 109: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	53,  // 110: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	11,  // 111: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	13,  // 112: volley.v1.JobService.GroupJobs:input_type -> volley.v1.GroupJobsRequest
+	58,  // 113: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	63,  // 114: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	67,  // 115: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	72,  // 116: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	77,  // 117: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	79,  // 118: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	81,  // 119: volley.v1.BlobService.PutBlobs:input_type -> volley.v1.PutBlobsRequest
+	83,  // 120: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	85,  // 121: volley.v1.BlobService.GetBlobs:input_type -> volley.v1.GetBlobsRequest
+	10,  // 122: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	21,  // 123: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	26,  // 124: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	28,  // 125: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	89,  // 126: volley.v1.JobService.SummarizeTasks:output_type -> volley.v1.SummarizeTasksResponse
+	30,  // 127: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	32,  // 128: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	34,  // 129: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	36,  // 130: volley.v1.JobService.UpdateJob:output_type -> volley.v1.UpdateJobResponse
+	38,  // 131: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	40,  // 132: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	47,  // 133: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	49,  // 134: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	52,  // 135: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	54,  // 136: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	12,  // 137: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	14,  // 138: volley.v1.JobService.GroupJobs:output_type -> volley.v1.GroupJobsResponse
+	59,  // 139: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	64,  // 140: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	68,  // 141: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	73,  // 142: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	78,  // 143: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	80,  // 144: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	82,  // 145: volley.v1.BlobService.PutBlobs:output_type -> volley.v1.PutBlobsResponse
+	84,  // 146: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	86,  // 147: volley.v1.BlobService.GetBlobs:output_type -> volley.v1.GetBlobsResponse
+	122, // [122:148] is the sub-list for method output_type
+	96,  // [96:122] is the sub-list for method input_type
+	96,  // [96:96] is the sub-list for extension type_name
+	96,  // [96:96] is the sub-list for extension extendee
+	0,   // [0:96] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -8291,20 +8453,20 @@ func file_volley_v1_api_proto_init() {
 	file_volley_v1_share_proto_init()
 	file_volley_v1_silence_proto_init()
 	file_volley_v1_wait_proto_init()
-	file_volley_v1_api_proto_msgTypes[5].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[23].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[45].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[50].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[54].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[8].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[26].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[48].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[53].OneofWrappers = []any{}
 	file_volley_v1_api_proto_msgTypes[57].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[67].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[60].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[70].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_api_proto_rawDesc), len(file_volley_v1_api_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   82,
+			NumMessages:   85,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -35,6 +35,7 @@ const (
 	JobService_ListResults_FullMethodName    = "/volley.v1.JobService/ListResults"
 	JobService_ExplainJob_FullMethodName     = "/volley.v1.JobService/ExplainJob"
 	JobService_PlanJob_FullMethodName        = "/volley.v1.JobService/PlanJob"
+	JobService_GroupJobs_FullMethodName      = "/volley.v1.JobService/GroupJobs"
 )
 
 // JobServiceClient is the client API for JobService service.
@@ -96,6 +97,9 @@ type JobServiceClient interface {
 	ExplainJob(ctx context.Context, in *ExplainJobRequest, opts ...grpc.CallOption) (*ExplainJobResponse, error)
 	// Reports which points of a spec an earlier job has already done.
 	PlanJob(ctx context.Context, in *PlanJobRequest, opts ...grpc.CallOption) (*PlanJobResponse, error)
+	// Says which of some jobs differ only in their parameters, so that their
+	// results may be averaged. The caller must be allowed to read them.
+	GroupJobs(ctx context.Context, in *GroupJobsRequest, opts ...grpc.CallOption) (*GroupJobsResponse, error)
 }
 
 type jobServiceClient struct {
@@ -302,6 +306,16 @@ func (c *jobServiceClient) PlanJob(ctx context.Context, in *PlanJobRequest, opts
 	return out, nil
 }
 
+func (c *jobServiceClient) GroupJobs(ctx context.Context, in *GroupJobsRequest, opts ...grpc.CallOption) (*GroupJobsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GroupJobsResponse)
+	err := c.cc.Invoke(ctx, JobService_GroupJobs_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // JobServiceServer is the server API for JobService service.
 // All implementations must embed UnimplementedJobServiceServer
 // for forward compatibility.
@@ -361,6 +375,9 @@ type JobServiceServer interface {
 	ExplainJob(context.Context, *ExplainJobRequest) (*ExplainJobResponse, error)
 	// Reports which points of a spec an earlier job has already done.
 	PlanJob(context.Context, *PlanJobRequest) (*PlanJobResponse, error)
+	// Says which of some jobs differ only in their parameters, so that their
+	// results may be averaged. The caller must be allowed to read them.
+	GroupJobs(context.Context, *GroupJobsRequest) (*GroupJobsResponse, error)
 	mustEmbedUnimplementedJobServiceServer()
 }
 
@@ -418,6 +435,9 @@ func (UnimplementedJobServiceServer) ExplainJob(context.Context, *ExplainJobRequ
 }
 func (UnimplementedJobServiceServer) PlanJob(context.Context, *PlanJobRequest) (*PlanJobResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PlanJob not implemented")
+}
+func (UnimplementedJobServiceServer) GroupJobs(context.Context, *GroupJobsRequest) (*GroupJobsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GroupJobs not implemented")
 }
 func (UnimplementedJobServiceServer) mustEmbedUnimplementedJobServiceServer() {}
 func (UnimplementedJobServiceServer) testEmbeddedByValue()                    {}
@@ -700,6 +720,24 @@ func _JobService_PlanJob_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _JobService_GroupJobs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GroupJobsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JobServiceServer).GroupJobs(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: JobService_GroupJobs_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JobServiceServer).GroupJobs(ctx, req.(*GroupJobsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // JobService_ServiceDesc is the grpc.ServiceDesc for JobService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -754,6 +792,10 @@ var JobService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PlanJob",
 			Handler:    _JobService_PlanJob_Handler,
+		},
+		{
+			MethodName: "GroupJobs",
+			Handler:    _JobService_GroupJobs_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{
