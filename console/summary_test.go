@@ -36,7 +36,7 @@ func TestFlowPagesTellWhatDidNotRun(t *testing.T) {
 	u := sharedCluster.signIn(t, pki.Submitter, "bookkeeper")
 	job := "jobs/" + u.run(`name: ledger
 steps:
-  check: {run: 'echo broken > results.json', array: 3}
+  check: {run: 'echo broken > results.json', array: 3, metric: {name: loss, goal: min}, warnings: {results-not-read: warn, metric-not-reported: ignore}}
   load-the-sales-of-east: {run: exit 4}
   load-the-sales-of-west: {after: load-the-sales-of-east, run: 'true'}
   close: {after: load-the-sales-of-west, days: last, run: 'true'}

@@ -37,7 +37,8 @@ func TestPagesShowAWarningOnceUnlessItIsIgnored(t *testing.T) {
 	t.Parallel()
 	u := sharedCluster.signIn(t, pki.Submitter, "warned")
 	for action, want := range map[string]int{"warn": 1, "ignore": 0} {
-		id := u.run("{run: 'echo broken > results.json', array: 2, warnings: {all: " + action + "}}")
+		id := u.run("{run: 'echo broken > results.json', array: 2, metric: {name: loss, goal: min}, " +
+			"warnings: {metric-not-reported: ignore, results-not-read: " + action + "}}")
 		for _, path := range []string{"jobs/" + id, "jobs/" + id + "/tasks/1"} {
 			page := u.get(path)
 			if strings.Count(page, "<bdi>results.json") != want || strings.Count(page, "data-kind=") != want {

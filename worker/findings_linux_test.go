@@ -30,8 +30,6 @@ func TestFindingsOfASupervisedTask(t *testing.T) {
 		reason string
 	}{
 		{`sleep 1000 &`, finding.ProcessesLeftRunning, runner.ReasonLeftRunning},
-		{`echo '{"a": NaN}' > results.json`, finding.ValueNotFinite, `results.json: "a" is NaN`},
-		{`echo '{"a": NaN, "b": x}' > results.json`, finding.ValueNotKept, `results.json: "a" is NaN; "b" is not a JSON value: x`},
 		{`echo 1 > results.json`, finding.ResultsNotRead, `results.json: not a JSON object but a single value: give it a name, as in {"loss": 0.25}`},
 		{`echo '{"y": []}' > results.json`, finding.MetricNotNumber, `metric "y" is a list, not a number`},
 	} {

@@ -192,10 +192,8 @@ func TestOutcomes(t *testing.T) {
 		{"input is not there", &volleyv1.JobSpec{Run: "true", Inputs: []*volleyv1.Input{{Path: "x", Digest: make([]byte, 32)}}}, want{volleyv1.Outcome_OUTCOME_NOT_STARTED, 0, "no such blob"}},
 		{"output of another job is lost", &volleyv1.JobSpec{Run: "true", JobInputs: &volleyv1.JobInputs{Common: []*volleyv1.OutputFile{{Name: "x", Digest: make([]byte, 32)}}}}, want{volleyv1.Outcome_OUTCOME_NOT_STARTED, 0, `"x", an output of another job, is lost: run`}},
 		{"external input is not there", &volleyv1.JobSpec{Run: "true", Inputs: []*volleyv1.Input{{Path: "x", External: "/no/such/file"}}}, want{volleyv1.Outcome_OUTCOME_NOT_STARTED, 0, "/no/such/file"}},
-		{"results not JSON", &volleyv1.JobSpec{Run: "echo '{\"a\": NaN}' > results.json"}, want{0, 0, `"a" is NaN`}},
-		{"results too large", &volleyv1.JobSpec{Run: `(printf '{"a": "'; head -c 70000 /dev/zero | tr '\0' x; printf '"}') > results.json`}, want{0, 0, "larger than 64 KiB"}},
-		{"results a pipe", &volleyv1.JobSpec{Run: "mkfifo results.json"}, want{0, 0, "not a regular file"}},
-		{"results a link", &volleyv1.JobSpec{Run: "ln -s /etc/passwd results.json"}, want{0, 0, "symbolic link"}},
+		{"results a pipe", &volleyv1.JobSpec{Run: "mkfifo results.json", Metric: &volleyv1.Metric{Name: "a"}}, want{0, 0, "not a regular file"}},
+		{"results a link", &volleyv1.JobSpec{Run: "ln -s /etc/passwd results.json", Metric: &volleyv1.Metric{Name: "a"}}, want{0, 0, "symbolic link"}},
 		{"metric no number", &volleyv1.JobSpec{Run: `echo '{"loss": "low"}' > results.json`, Metric: &volleyv1.Metric{Name: "loss"}}, want{0, 0, `metric "loss" is text, not a number`}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -10,7 +10,6 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/cmd/internal/companion"
 	"github.com/volley-batch/volley/internal/data/tablefolder"
-	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -40,7 +39,8 @@ func publishTable(ctx context.Context, a *app, s *session, job *volleyv1.Job, sp
 	return nil
 }
 
-// publishAwaitedTables publishes the tables that ended jobs have left to a client, if their folders are on this machine.
+// publishAwaitedTables publishes the tables that ended jobs have left to a client, and fails for those whose
+// folders are not on this machine.
 func publishAwaitedTables(ctx context.Context, a *app, s *session, jobs []*volleyv1.Job) (err error) {
 	for _, job := range jobs {
 		if !isTableLeftToClient(job) {
@@ -50,8 +50,9 @@ func publishAwaitedTables(ctx context.Context, a *app, s *session, jobs []*volle
 		me, userErr := s.CertifiedUser(ctx)
 		if table := d.GetSpec().GetResults(); userErr == nil && isOwnJob(me, job) && tablefolder.HasMarker(ctx, table.GetTo(), table.GetFolderId()) {
 			jobErr = publishTable(ctx, a, s, job, d.GetSpec())
-		} else {
-			showWarningsOfJob(a, d.GetSpec(), finding.TableNotWritten.New(table.GetTo(), "the nodes of job "+job.GetId()+" could not write its table", "job", job.GetId()))
+		} else if jobErr == nil {
+			jobErr = fmt.Errorf("the nodes of job %s could not write its table to %s; its rows are kept, and `volley get %[1]s --restore` writes them on the machine with that folder",
+				job.GetId(), render.Clean(table.GetTo()))
 		}
 		err = errors.Join(err, jobErr)
 	}

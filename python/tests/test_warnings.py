@@ -31,8 +31,9 @@ JOB = """name: warned
 run: echo {args} > "$VOLLEY_RESULTS_JSON"
 workdir: .
 sweep: {params: {rate: [1], cache: [false]}}
+metric: {name: loss, goal: min}
 """
-RULES = {"false-not-passed": "warn"}  # by default it is an error
+RULES = {"false-not-passed": "warn", "results-not-read": "warn", "metric-not-reported": "ignore"}  # the first two are errors by default
 KINDS_OF_JOB = {"false-not-passed", "outputs-maybe-overwritten", "results-not-read"}
 
 
@@ -114,7 +115,7 @@ def test_rules_of_a_call_are_merged_with_those_of_the_file() -> None:
     with pytest.raises(volley.JobFailed, match="results-not-read") as failed:
         job.wait(check=True)
     assert list_kinds(failed.value.warnings) == ["results-not-read"]
-    assert job.results()[0]["state"] == "SUCCEEDED"
+    assert job.results()[0]["state"] == "FAILED"
     with pytest.raises(volley.VolleyError, match='did you mean "false-not-passed"'):
         volley.map(abs, [1], warnings={"false-not-pased": "ignore"})
 

@@ -157,6 +157,9 @@ func (r *Result) setSelfReport(m *selfreport.Report, t *Task) {
 	}
 	r.Reason += sum.Remarks
 	r.addFinding(sum.Findings...)
+	if sum.Loss != nil && r.succeeded() && !t.StoppedEarly.Load() { // one that was cut short may leave half a file
+		r.addRemark(sum.Loss)
+	}
 }
 
 // addFinding adds warnings, which may be nil, and leaves the reason alone. New kinds come this way, since retry rules match

@@ -23,7 +23,6 @@ import (
 	"github.com/volley-batch/volley/internal/job/timelimit"
 	"github.com/volley-batch/volley/internal/sys/clock"
 	"github.com/volley-batch/volley/internal/sys/filerights"
-	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/devices"
@@ -52,9 +51,6 @@ const (
 	exitNoProgram = 126 // the file exists and cannot be executed
 	exitNotFound  = 127
 )
-
-// sharedResults is the remark on a results.json in a directory that tasks share.
-var sharedResults = finding.ResultsNotRead.New(selfreport.FileName, "results.json is not read in a workdir that tasks share")
 
 // Slot runs one task after the other as processes. It belongs to one goroutine, which it pins to its thread.
 type Slot struct {
@@ -1049,25 +1045,29 @@ func (s *Slot) removeRecorded(c *execution, path string) {
 // readResultsFile merges results.json into m, and reports whether the file may be removed once its content
 // is recorded.
 func (s *Slot) readResultsFile(c *execution, r *Result, m *selfreport.Report) (removable bool) {
-	var none selfreport.Stamp
 	m.Rights = c.rights
-	if isGuestRank(c.task) { // results.json is the owner's
+	if isGuestRank(c.task) || sharesResultsJSON(c.task) { // results.json is the owner's, or that of all tasks
 		return m.MergeNamedFile(c.dir, c.resultsJSONName())
 	}
-	if sharesResultsJSON(c.task) {
-		now := c.stampOfResults()
-		isNew := now != none && now != c.staleResults
-		if isNew && r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && c.task.Spec.GetMetric() == nil {
-			m.Warn(sharedResults) // with a metric, the job's summary says this
-		}
-		return m.MergeNamedFile(c.dir, c.resultsJSONName())
-	}
+	m.FileRole = roleOfResultsFile(c)
 	if isPlainResultsFile(c) {
 		return false
 	}
 	m.OfSeveralRecords = c.mapTask != nil && records.Count(c.runs) > 1
 	// A million points must not leave a million directories that hold nothing else.
 	return m.MergeFile(c.dir, c.staleResults) && c.ownDir && s.leftOnly(c, selfreport.FileName)
+}
+
+func roleOfResultsFile(c *execution) selfreport.FileRole {
+	table := c.task.Spec.GetResults()
+	switch {
+	case c.mapTask == nil:
+	case c.mapTask.rows.Rows > 0, table.GetWrittenByTasks():
+		return selfreport.IsBesideRows
+	case table.GetTo() != "":
+		return selfreport.IsRow
+	}
+	return selfreport.MayHaveMetric
 }
 
 // readResultsInSubfolder is for a task that has reported nothing. A framework such as Hydra may have moved its
@@ -1083,7 +1083,7 @@ func (s *Slot) readResultsInSubfolder(c *execution, m *selfreport.Report) {
 	for path := range s.workdir.FilesInSubfolders(c.attemptDir, s.projectOf(c)) {
 		switch name := filepath.Base(path); {
 		case name == records.FileName && c.mapTask != nil:
-			m.Warn(finding.ResultsNotRead.NewWithRemedy(path, path+" is not read", writeRowsRemedy))
+			m.NoteUnreadFile(path, "it is not read: "+writeRowsRemedy)
 			return
 		case name == selfreport.FileName && !s.prep.readsRecordsFile: // that of a shard may be for one of its records
 			reports = append(reports, path)

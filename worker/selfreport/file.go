@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/results"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
@@ -38,33 +37,33 @@ type openFunc func(path string, flag int, perm os.FileMode) (*os.File, error)
 
 // readObject reads the JSON object in a file. It returns nil without an error if the file has the stamp
 // before. A pipe or link that a task has put there must not block the worker or make it read another file.
-func readObject(open openFunc, path string, before Stamp) (*results.Object, *volleyv1.Finding, Stamp, error) {
+func readObject(open openFunc, path string, before Stamp) (*results.Object, results.Remarks, Stamp, error) {
 	f, err := open(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
 	if err != nil {
 		if errors.Is(err, syscall.ELOOP) {
 			err = errors.New("is a symbolic link")
 		}
-		return nil, nil, Stamp{}, err
+		return nil, results.Remarks{}, Stamp{}, err
 	}
 	defer f.Close() // only read
 	info, err := f.Stat()
 	if err != nil {
-		return nil, nil, Stamp{}, err
+		return nil, results.Remarks{}, Stamp{}, err
 	}
 	stamp := stampOf(info)
 	switch {
 	case !info.Mode().IsRegular():
-		return nil, nil, stamp, errors.New("is not a regular file")
+		return nil, results.Remarks{}, stamp, errors.New("is not a regular file")
 	case stamp == before:
-		return nil, nil, stamp, nil
+		return nil, results.Remarks{}, stamp, nil
 	case info.Size() > maxFileSize:
-		return nil, nil, stamp, fmt.Errorf("is larger than %d MiB: write large values to a separate file", maxFileSize>>20)
+		return nil, results.Remarks{}, stamp, fmt.Errorf("is larger than %d MiB: write large values to a separate file", maxFileSize>>20)
 	case info.Size() > largeFile:
 		largeFiles <- struct{}{}
 		defer func() { <-largeFiles }()
 	}
-	o, warning, err := results.Read(io.LimitReader(f, maxFileSize))
-	return o, warning, stamp, err
+	o, remarks, err := results.Read(io.LimitReader(f, maxFileSize))
+	return o, remarks, stamp, err
 }
 
 // Stamp identifies a version of a file. It is compared only with another stamp, never with the clock,

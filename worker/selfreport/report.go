@@ -41,6 +41,10 @@ type Report struct {
 	findings []*volleyv1.Finding
 	// dropped names the first values that were left out to make room.
 	dropped []string
+	losses  losses
+	// hasOwnFile: some values are from a file that may be the program's own.
+	hasOwnFile bool
+	FileRole   FileRole
 	// OfSeveralRecords is set for a process of a map that has several records. Several objects in its
 	// results.json are then probably meant as rows.
 	OfSeveralRecords bool
@@ -50,7 +54,7 @@ type Report struct {
 	History metrichistory.History
 }
 
-// severalObjects is the remark on such a file.
+// severalObjects is the problem of such a file.
 const severalObjects = "it has several objects, and only the last value of each key counts: for a row for each record, write one object a line to results.jsonl"
 
 // Summary is a finished report.
@@ -61,6 +65,8 @@ type Summary struct {
 	Remarks   string // for the reason of the attempt
 	// Findings are the warnings among Remarks, and those for which it has no room.
 	Findings []*volleyv1.Finding
+	// Loss is something unread on which the job's result depends, or nil. It is in neither Remarks nor Findings.
+	Loss *volleyv1.Finding
 }
 
 // merge takes the members of an object, see results.Object.Merge.
@@ -80,37 +86,37 @@ func (m *Report) shrink(most int) {
 	}
 }
 
-func (m *Report) mergeLine(line []byte) (warnings []*volleyv1.Finding, _ error) {
-	o, warning, err := results.Parse(line)
+// mergeLine returns an error if it has taken nothing.
+func (m *Report) mergeLine(line []byte) (results.Remarks, error) {
+	o, remarks, err := results.Parse(line)
 	if err != nil {
-		return nil, err
+		return remarks, err
 	}
 	if o.Empty() {
-		return nil, errors.New(`empty object; want {"metrics": {…}} or {"result": {…}}`)
+		return remarks, errors.New(`empty object; want {"metrics": {…}} or {"result": {…}}`)
 	}
-	warnings = finding.Append(nil, warning)
 	keys := o.Keys()
 	hasStep := slices.Contains(keys, "step") && slices.Contains(keys, "metrics")
 	keys = slices.DeleteFunc(keys, func(key string) bool { return hasStep && key == "step" })
 	for _, key := range keys {
 		if key != "metrics" && key != "result" {
-			return nil, fmt.Errorf(`unknown key %q; want "metrics" or "result"`, text.Clip(key, 60))
+			return remarks, fmt.Errorf(`unknown key %q; want "metrics" or "result"`, text.Clip(key, 60))
 		}
 		if o.Member(key) == nil {
-			return nil, fmt.Errorf("%s: not a JSON object", key)
+			return remarks, fmt.Errorf("%s: not a JSON object", key)
 		}
 	}
 	for _, key := range keys {
 		part := o.Member(key)
 		if key == "metrics" {
 			if err := m.addToHistory(o, hasStep); err != nil {
-				warnings = append(warnings, finding.ValueNotKept.NewWithRemedy(key, err.Error(), ""))
+				remarks.Text = strings.TrimPrefix(remarks.Text+"; "+err.Error(), "; ")
 			}
 			part = results.Within(key, part)
 		}
 		m.merge(part)
 	}
-	return warnings, nil
+	return remarks, nil
 }
 
 func (m *Report) addToHistory(line *results.Object, hasStep bool) (err error) {
@@ -139,10 +145,9 @@ func (m *Report) MergePrinted(printed []*volleyv1.MetricSeries) {
 			continue
 		}
 		name, _ := json.Marshal(s.GetName()) // a string never fails
-		o, warning, err := results.Parse(fmt.Appendf(nil, "{%s:%v}", name, s.GetValues()[len(s.GetValues())-1]))
+		o, _, err := results.Parse(fmt.Appendf(nil, "{%s:%v}", name, s.GetValues()[len(s.GetValues())-1]))
 		if err == nil {
 			m.merge(o)
-			m.Warn(warning)
 		}
 	}
 }
@@ -150,8 +155,10 @@ func (m *Report) MergePrinted(printed []*volleyv1.MetricSeries) {
 // Has reports whether the task has reported anything that a metric of that name would mean.
 func (m *Report) Has(name string) bool { return m.object.Has(name) }
 
-// MergeLogged takes the last values in a task's metric files, unless it has reported values of those names. Only the
-// job's metric gets a remark if it is not finite.
+// HasDiverged reports whether the task has reported NaN or infinity for a metric of that name.
+func (m *Report) HasDiverged(name string) bool { return m.object.IsNotFinite(name) }
+
+// MergeLogged takes the last values in a task's metric files, unless it has reported values of those names.
 func (m *Report) MergeLogged(logged []*volleyv1.MetricSeries, metric string) {
 	for _, s := range logged {
 		switch name := s.GetName(); {
@@ -196,12 +203,12 @@ func (m *Report) AsLine() []byte {
 // MergeFile merges the results.json in dir, and reports whether all of it was accepted. A file with the
 // stamp before is not the task's, and is ignored.
 func (m *Report) MergeFile(dir string, before Stamp) (whole bool) {
-	return m.mergeFile(m.openFile, filepath.Join(dir, FileName), FileName, before)
+	return m.mergeFile(m.openFile, filepath.Join(dir, FileName), FileName, before, false)
 }
 
 // MergeNamedFile is MergeFile for a task that has a file of another name, because it shares dir.
 func (m *Report) MergeNamedFile(dir, name string) (whole bool) {
-	return m.mergeFile(m.openFile, filepath.Join(dir, name), FileName, Stamp{})
+	return m.mergeFile(m.openFile, filepath.Join(dir, name), FileName, Stamp{}, true)
 }
 
 func (m *Report) openFile(path string, flags int, perm os.FileMode) (*os.File, error) {
@@ -210,12 +217,11 @@ func (m *Report) openFile(path string, flags int, perm os.FileMode) (*os.File, e
 
 // MergeSubfolderFiles takes the results.json that a task has written in a folder below dir, if paths, which are
 // relative to dir, has just one. Unless results are wanted, the file may be something else of that name: it then
-// counts only if it is a report without fault, and nothing is remarked.
+// counts only if it is a report without fault.
 func (m *Report) MergeSubfolderFiles(dir string, paths []string, wanted bool) {
 	if len(paths) > 1 && wanted {
 		slices.Sort(paths)
-		message := fmt.Sprintf("neither %s nor %s is read", paths[0], paths[1])
-		m.Warn(finding.ResultsNotRead.NewWithRemedy(paths[0], message, "write one "+FileName+", best in $VOLLEY_WORKDIR"))
+		m.NoteUnreadFile(paths[0], fmt.Sprintf("neither it nor %s is read: write one %s, best in $VOLLEY_WORKDIR", paths[1], FileName))
 	}
 	if len(paths) != 1 {
 		return
@@ -226,24 +232,24 @@ func (m *Report) MergeSubfolderFiles(dir string, paths []string, wanted bool) {
 	}
 	defer root.Close() //nolint:errcheck // only read
 	if wanted {
-		m.mergeFile(root.OpenFile, paths[0], paths[0], Stamp{})
+		m.mergeFile(root.OpenFile, paths[0], paths[0], Stamp{}, false)
 		return
 	}
 	if info, err := root.Lstat(paths[0]); err != nil || info.Size() > MaxOutput {
 		return
 	}
-	o, warning, _, err := readObject(root.OpenFile, paths[0], Stamp{})
-	isWhole := err == nil && warning == nil
+	o, remarks, _, err := readObject(root.OpenFile, paths[0], Stamp{})
+	isWhole := err == nil && !remarks.HasLoss
 	if isWhole && o != nil && !o.IsJoined() {
 		m.merge(o)
 	}
 }
 
-// mergeFile is MergeFile for any path. Remarks call the file by name.
-func (m *Report) mergeFile(open openFunc, path, name string, before Stamp) (whole bool) {
+// mergeFile is MergeFile for any path. Findings call the file by name. isAddressed says that Volley has chosen the path.
+func (m *Report) mergeFile(open openFunc, path, name string, before Stamp, isAddressed bool) (whole bool) {
 	var last Stamp
 	for began := time.Now(); ; {
-		o, warning, stamp, err := readObject(open, path, before)
+		o, remarks, stamp, err := readObject(open, path, before)
 		switch {
 		case errors.Is(err, fs.ErrNotExist), err == nil && o == nil:
 			return false
@@ -252,36 +258,48 @@ func (m *Report) mergeFile(open openFunc, path, name string, before Stamp) (whol
 			time.Sleep(writerPause)
 			continue
 		case err != nil:
-			m.WarnOfUnread(name, err)
+			m.losses.add(name, err.Error(), isAddressed)
 			if o != nil { // the part before the error
+				m.losses.beforeCut = o.Numbers(MaxOutput)
+				m.hasOwnFile = !isAddressed
 				m.merge(o)
 			}
 			return false
 		}
-		warnings := finding.Append(nil, warning)
-		if m.OfSeveralRecords && o.IsJoined() {
-			warnings = append(warnings, finding.ValueNotKept.NewWithRemedy(name, severalObjects, ""))
+		if remarks.HasLoss {
+			m.losses.add(name, remarks.Text, isAddressed)
 		}
-		m.warnOfSource(name, warnings)
+		losesRows := m.OfSeveralRecords && o.IsJoined()
+		if losesRows {
+			m.losses.add(name, severalObjects, isAddressed)
+		}
+		m.hasOwnFile = !isAddressed
 		m.merge(o)
-		return len(warnings) == 0
+		return remarks.Text == "" && !losesRows
 	}
 }
 
 // socketName is how remarks name the socket.
 const socketName = "VOLLEY_SOCKET"
 
-// MergeLine merges one line from the socket: {"metrics": {…}, "step": 5} or {"result": {…}}. The error, which is also
-// added as a remark, says which part was rejected; the rest is merged.
+// MergeLine merges one line from the socket: {"metrics": {…}, "step": 5} or {"result": {…}}. The error is for the task,
+// and says which part was rejected; the rest is merged.
 func (m *Report) MergeLine(line []byte) error {
-	warnings, err := m.mergeLine(line)
+	const maxRemembered = 4 << 10
+	remarks, err := m.mergeLine(line)
 	if err != nil {
-		m.WarnOfUnread(socketName, err)
-	} else if len(warnings) > 0 {
-		err = errors.New(finding.JoinSentences(warnings...))
-		m.warnOfSource(socketName, warnings)
+		m.NoteRejectedLine(err)
+		m.losses.lastRejected = string(line[:min(len(line), maxRemembered)])
+		return err
 	}
-	return err
+	m.losses.lastRejected = ""
+	if remarks.HasLoss {
+		m.losses.add(socketName, remarks.Text, true)
+	}
+	if remarks.Text != "" {
+		return errors.New(remarks.Text)
+	}
+	return nil
 }
 
 // maxInterim limits the output of an interim summary, in bytes: a worker sends those of all its tasks again and again.
@@ -325,18 +343,11 @@ func (m *Report) Warn(f *volleyv1.Finding) {
 	}
 }
 
-// WarnOfUnread says why a file, or a line on the socket, was rejected.
-func (m *Report) WarnOfUnread(source string, err error) {
-	m.Warn(finding.ResultsNotRead.NewWithRemedy(source, source+": "+err.Error(), ""))
-}
+// NoteRejectedLine says why a line on the socket was rejected.
+func (m *Report) NoteRejectedLine(err error) { m.losses.add(socketName, err.Error(), true) }
 
-// warnOfSource makes one remark of the warnings about a file or a line. It changes the first to name the source.
-func (m *Report) warnOfSource(source string, warnings []*volleyv1.Finding) {
-	if len(warnings) > 0 {
-		warnings[0].Text = text.Valid(source) + ": " + warnings[0].GetText()
-		m.WarnTogether(warnings)
-	}
-}
+// NoteUnreadFile says why a file is not read that may have results.
+func (m *Report) NoteUnreadFile(path, problem string) { m.losses.add(path, problem, false) }
 
 // WarnTogether is Warn for findings that count as one remark.
 func (m *Report) WarnTogether(list []*volleyv1.Finding) {
@@ -354,6 +365,7 @@ func (m *Report) IsTruncated() bool { return len(m.dropped) > 0 }
 
 // Finish extracts the named metric, if any, and then truncates the report to MaxOutput.
 func (m *Report) Finish(metric string) (r Summary) {
+	hasMetric := metric != "" && m.Has(metric) && !m.losses.hasLaterValue(metric, m.History.MainSeries() != nil)
 	if !m.object.Empty() {
 		if metric != "" {
 			var err error
@@ -367,10 +379,12 @@ func (m *Report) Finish(metric string) (r Summary) {
 			if len(m.dropped) > 1 {
 				what = strconv.Quote(text.Clip(m.dropped[0], 60)) + " and other values are"
 			}
-			m.Warn(finding.ValueNotKept.New(text.Clip(m.dropped[0], 60), fmt.Sprintf("%s left out: a task can report at most %d KiB", what, MaxOutput>>10)))
+			problem := fmt.Sprintf("%s left out: a task can report at most %d KiB; write large values to a separate file", what, MaxOutput>>10)
+			m.losses.add("results", problem, !m.hasOwnFile)
 		}
 		r.Output = m.object.Append(nil)
 	}
+	r.Loss = m.losses.findDeciding(m.FileRole, metric != "", hasMetric)
 	r.Findings = m.findings
 	r.Remarks = strings.Join(m.remarks, "; ")
 	return r

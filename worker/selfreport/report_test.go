@@ -23,22 +23,28 @@ func TestMergeResults(t *testing.T) {
 		metric float64
 		has    bool
 		reason string
+		loss   string
 	}{
 		{file: `{"loss": 1e-3}`, want: `{"loss":1e-3}`, metric: 1e-3, has: true},
 		{lines: []string{`{"metrics": {"loss": 3, "acc": 1}}`, `{"metrics": {"loss": 2}}`}, want: `{"metrics":{"loss":2,"acc":1}}`, metric: 2, has: true},
 		{lines: []string{`{"result": {"loss": 3}}`}, file: `{"loss": 4}`, want: `{"loss":4}`, metric: 4, has: true},
 		{file: `{"loss": null}`, want: `{"loss":null}`, reason: `metric "loss" is null`},
-		{file: `{"loss": 1e999}`, want: `{"loss":null}`, reason: "too large for a 64-bit number"},
-		{file: `{"eval": {"loss": 2}, "loss": "0.5", "norm": NaN}`, want: `{"eval":{"loss":2},"loss":"0.5","norm":null}`, metric: 0.5, has: true, reason: `results.json: "norm" is NaN`},
-		{lines: []string{`{"metrics": {"loss": 3, "norm": NaN}}`}, file: `{"a": 1}`, want: `{"metrics":{"loss":3,"norm":null},"a":1}`, metric: 3, has: true, reason: `VOLLEY_SOCKET: "metrics.norm" is NaN`},
-		{file: `[1]`, reason: "not a JSON object"},
-		{file: ``, reason: "results.json: invalid JSON: unexpected end: it is empty"},
-		{file: `{"loss": 3} {"loss": 2`, want: `{"loss":3}`, metric: 3, has: true, reason: "results.json: invalid JSON: line 1, column 23: unexpected end"},
+		{file: `{"loss": 1e999}`, want: `{"loss":null}`},
+		{file: `{"eval": {"loss": 2}, "loss": "0.5", "norm": NaN}`, want: `{"eval":{"loss":2},"loss":"0.5","norm":null}`, metric: 0.5, has: true},
+		{lines: []string{`{"metrics": {"loss": 3, "norm": NaN}}`}, file: `{"a": 1}`, want: `{"metrics":{"loss":3,"norm":null},"a":1}`, metric: 3, has: true},
+		{lines: []string{`{"metrics": {"loss": 3}}`}, file: `[1]`, want: `{"metrics":{"loss":3}}`, metric: 3, has: true},
+		{lines: []string{`{"metrics": {"loss": 3}}`}, file: `{"loss": NaN}`, want: `{"metrics":{"loss":3},"loss":null}`},
+		{lines: []string{`{"metrics": {"loss": }}`, `{"metrics": {"loss": 3}}`}, want: `{"metrics":{"loss":3}}`, metric: 3, has: true},
+		{lines: []string{`{"metrics": {"loss": 3}}`, `{"metrics": {"loss": }}`}, want: `{"metrics":{"loss":3}}`, metric: 3, has: true, loss: "VOLLEY_SOCKET: invalid JSON"},
+		{file: `[1]`, loss: "not a JSON object"},
+		{file: ``, loss: "results.json: invalid JSON: unexpected end: it is empty"},
+		{file: `{"loss": 3} {"loss": 2`, want: `{"loss":3}`, metric: 3, has: true, loss: "results.json: invalid JSON: line 1, column 23: unexpected end"},
 		{file: `{"a": 1} {"b": 2}`, want: `{"a":1,"b":2}`},
 		{file: `{"a": 1, "a": 2}`, want: `{"a":2}`},
 		{file: `{}`, want: ""},
 	} {
 		var m Report
+		m.History.Main = "loss"
 		for _, l := range tc.lines {
 			_ = m.MergeLine([]byte(l))
 		}
@@ -50,6 +56,9 @@ func TestMergeResults(t *testing.T) {
 			m.MergeFile(dir, Stamp{})
 		}
 		r := m.Finish("loss")
+		if (r.Loss == nil) != (tc.loss == "") || !strings.Contains(r.Loss.GetText(), tc.loss) {
+			t.Errorf("%v %s: the loss is %q, want %q", tc.lines, tc.file, r.Loss.GetText(), tc.loss)
+		}
 		if string(r.Output) != tc.want || r.Metric != tc.metric || r.HasMetric != tc.has || !strings.Contains(r.Remarks, tc.reason) || tc.reason == "" && r.Remarks != "" {
 			t.Errorf("%v %s: output %s metric %v %v reason %q", tc.lines, tc.file, r.Output, r.Metric, r.HasMetric, r.Remarks)
 		}
@@ -74,9 +83,33 @@ func TestLargeResults(t *testing.T) {
 		}
 	}
 	r := m.Finish("loss")
-	if len(r.Output) > MaxOutput || !strings.Contains(string(r.Output), `"loss":0.25`) || r.Metric != 0.25 || !m.IsTruncated() ||
-		!strings.Contains(r.Remarks, `"points" is left out`) || !strings.Contains(r.Remarks, "other values are left out") {
-		t.Errorf("%d bytes, metric %v, reason %q", len(r.Output), r.Metric, r.Remarks)
+	if len(r.Output) > MaxOutput || !strings.Contains(string(r.Output), `"loss":0.25`) || !m.IsTruncated() {
+		t.Errorf("the output has %d bytes", len(r.Output))
+	}
+	if r.Metric != 0.25 || r.Loss != nil {
+		t.Errorf("metric %v, loss %v", r.Metric, r.Loss)
+	}
+}
+
+func TestLossCountsIfTheResultDependsOnIt(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		role                                      FileRole
+		isAddressed, wantsMetric, hasMetric, want bool
+	}{
+		{role: MayHaveMetric},
+		{role: MayHaveMetric, wantsMetric: true, want: true},
+		{role: MayHaveMetric, wantsMetric: true, hasMetric: true},
+		{role: MayHaveMetric, isAddressed: true, want: true},
+		{role: MayHaveMetric, isAddressed: true, wantsMetric: true, hasMetric: true},
+		{role: IsRow, wantsMetric: true, hasMetric: true, want: true},
+		{role: IsBesideRows, wantsMetric: true},
+	} {
+		var l losses
+		l.add(FileName, "it is too large", tt.isAddressed)
+		if got := l.findDeciding(tt.role, tt.wantsMetric, tt.hasMetric); (got != nil) != tt.want {
+			t.Errorf("%+v: got %v", tt, got)
+		}
 	}
 }
 
@@ -118,7 +151,7 @@ func TestMergeSubfolderFiles(t *testing.T) {
 	}{
 		{folders: "a", output: `{"loss":1}`},
 		{folders: "a", wanted: true, output: `{"loss":1}`},
-		{folders: "b a", wanted: true, remark: "neither a/results.json nor b/results.json"},
+		{folders: "b a", wanted: true, remark: "a/results.json: neither it nor b/results.json"},
 		{folders: "text", wanted: true, remark: "text/results.json: "},
 		{folders: "b a"},
 		{folders: "boxes"},
@@ -130,8 +163,9 @@ func TestMergeSubfolderFiles(t *testing.T) {
 		}
 		var m Report
 		m.MergeSubfolderFiles(dir, paths, c.wanted)
-		if got := m.Finish(""); string(got.Output) != c.output || !strings.HasPrefix(got.Remarks, c.remark) || (got.Remarks == "") != (c.remark == "") {
-			t.Errorf("%+v: got %s, %q", c, got.Output, got.Remarks)
+		got := m.Finish("loss")
+		if loss := got.Loss.GetText(); string(got.Output) != c.output || !strings.HasPrefix(loss, c.remark) || (loss == "") != (c.remark == "") {
+			t.Errorf("%+v: got %s, %q", c, got.Output, loss)
 		}
 	}
 }

@@ -375,7 +375,7 @@ func (s *Socket) serve(conn net.Conn, openData func(context.Context) DataServer)
 		}
 		if errors.Is(err, errLongLine) {
 			s.mu.Lock()
-			s.report.WarnOfUnread("VOLLEY_SOCKET", err)
+			s.report.NoteRejectedLine(err)
 			s.mu.Unlock()
 			reject(err)
 			continue
@@ -441,7 +441,7 @@ func (s *Socket) addRow(conn net.Conn, row []byte) error {
 	_, ours := s.conns[conn]
 	rows := s.rows
 	if ours && rows == nil {
-		s.report.WarnOfUnread("VOLLEY_SOCKET", errNoMap)
+		s.report.NoteRejectedLine(errNoMap)
 	}
 	s.mu.Unlock()
 	switch {

@@ -15,11 +15,10 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/volley-batch/volley/coordinator/internal/request"
 	"github.com/volley-batch/volley/coordinator/internal/reuse"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/data/metrichistory"
-	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/job/score"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -209,7 +208,7 @@ func settleRereads(p *plan, now *comparison, runs []*rereadRun) {
 		j := jobOfSource(now, s)
 		return j != nil && !keepsAll && addsOutputsBesideCheckpoint(now.Spec, j.Spec)
 	})
-	warnOfEarlierMetric(p, now)
+	noteEarlierMetric(p, now)
 }
 
 func jobOfSource(now *comparison, s *volleyv1.CheckpointSource) *earlierJob {
@@ -239,12 +238,15 @@ func sourcesWithout(sources []*volleyv1.CheckpointSource, tasks *sharding.Set) (
 	return kept[:min(len(kept), maxSourceRuns)]
 }
 
-// warnOfEarlierMetric is for unfinished tasks, whose histories go on from their checkpoints.
-func warnOfEarlierMetric(p *plan, now *comparison) {
+// noteEarlierMetric is for unfinished tasks, whose histories go on from their checkpoints. A last value needs no history.
+func noteEarlierMetric(p *plan, now *comparison) {
+	if p.response.GetFailed() == 0 || score.Of(now.Spec.GetMetric()).IsLast() {
+		return
+	}
 	for _, s := range p.sources {
-		if j := jobOfSource(now, s); j != nil && p.response.GetFailed() > 0 && missesMetricOf(now.Spec, j.Spec) {
-			text := fmt.Sprintf("tasks that resume from job %d keep its curves up to their checkpoints", j.ID)
-			p.response.Warnings = append(p.response.Warnings, finding.CurvesOfOldMetric.New(request.FormatID(j.ID), text))
+		if j := jobOfSource(now, s); j != nil && missesMetricOf(now.Spec, j.Spec) {
+			p.response.Reasons = append(p.response.Reasons,
+				fmt.Sprintf("tasks that resume from job %d are scored from their checkpoints on, until a further run reads their earlier logs", j.ID))
 			return
 		}
 	}

@@ -59,11 +59,6 @@ func TestWarningsOfPlans(t *testing.T) {
 		}},
 		{finding.TableStillWritten, table, table, func(p *plan, now *comparison, j *earlierJob) { warnOfRivalJob(p, now.Spec, []*earlierJob{j}) }},
 		{finding.AcceptIgnored, "provenance {accept: true upstream {pending: true}}", "", func(p *plan, now *comparison, _ *earlierJob) { judgeAll(now, nil, nil, p) }},
-		{finding.CurvesOfOldMetric, `metric {name: "loss"}`, "", func(p *plan, now *comparison, _ *earlierJob) {
-			p.response.Failed = 1
-			p.sources = []*volleyv1.CheckpointSource{{JobId: "1"}}
-			warnOfEarlierMetric(p, now)
-		}},
 	} {
 		p := &plan{response: &volleyv1.PlanJobResponse{}}
 		now, j := compareSpecs(t, tt.now, tt.before)

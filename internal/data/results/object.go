@@ -38,9 +38,20 @@ type member struct {
 type value struct {
 	object *Object
 	json   []byte
-	// lost says that it is null because the original value could not be kept.
-	lost bool
+	// flaw is set if it is null because the original value could not be kept.
+	flaw flaw
 }
+
+// flaw is what was wrong with a value.
+type flaw uint8
+
+const (
+	flawless flaw = iota
+	repaired
+	notFinite
+	// unreadable is too large, or no JSON.
+	unreadable
+)
 
 // Empty reports whether the object has no members.
 func (o *Object) Empty() bool { return o == nil || len(o.members) == 0 }
@@ -200,7 +211,7 @@ func (o *Object) Shrink(most int) []string {
 	}
 	var out []string
 	drop := func(s spot) {
-		s.in.members[s.at].value = value{json: []byte("null"), lost: true}
+		s.in.members[s.at].value = value{json: []byte("null"), flaw: unreadable}
 		out = append(out, s.name)
 	}
 	size := o.Size()
@@ -259,19 +270,15 @@ const metrics = "metrics"
 
 // Metric returns the number with that name, at the top or within "metrics"; ok
 // is false if there is none. A numeric string counts as its number, true as 1
-// and false as 0. An error says why the value is not a number. A lost value is
-// no error, since it already has a remark.
+// and false as 0. An error says why the value is not a number. NaN and infinity
+// are no error: a training may diverge.
 func (o *Object) Metric(name string) (v float64, ok bool, err error) {
-	if o == nil {
-		return 0, false, nil
-	}
-	at := o.column("", name)
-	if at == nil {
-		at = o.column("", metrics+"."+name)
-	}
+	at := o.findMetric(name)
 	switch {
-	case at == nil || at.lost:
+	case at == nil || at.flaw == notFinite:
 		return 0, false, nil
+	case at.flaw == unreadable:
+		return 0, false, fmt.Errorf("metric %q is no JSON value, or too large", name)
 	case at.object != nil:
 		return 0, false, fmt.Errorf("metric %q is an object: name one of its values, as in %q", name, name+"."+at.object.exampleKey())
 	}
@@ -282,14 +289,28 @@ func (o *Object) Metric(name string) (v float64, ok bool, err error) {
 }
 
 // Has reports whether Metric finds a value of that name, even one that is no number.
-func (o *Object) Has(name string) bool {
-	return o != nil && (o.column("", name) != nil || o.column("", metrics+"."+name) != nil)
+func (o *Object) Has(name string) bool { return o.findMetric(name) != nil }
+
+// IsNotFinite reports whether the value that Metric finds was NaN or infinite.
+func (o *Object) IsNotFinite(name string) bool {
+	at := o.findMetric(name)
+	return at != nil && at.flaw == notFinite
+}
+
+func (o *Object) findMetric(name string) *value {
+	if o == nil {
+		return nil
+	}
+	if at := o.column("", name); at != nil {
+		return at
+	}
+	return o.column("", metrics+"."+name)
 }
 
 // SetNumber sets a member. A number that is not finite is lost.
 func (o *Object) SetNumber(key string, v float64) {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
-		o.set(key, value{json: []byte("null"), lost: true})
+		o.set(key, value{json: []byte("null"), flaw: notFinite})
 	} else {
 		o.set(key, value{json: fmt.Append(nil, v)})
 	}
@@ -370,7 +391,7 @@ func (o *Object) EachNumber(f func(name string, v float64)) {
 			m.value.object.EachNumber(func(name string, v float64) { f(m.key+"."+name, v) })
 		} else if v, ok := parseNumber(m.value.json); ok {
 			f(m.key, v)
-		} else if m.value.lost {
+		} else if m.value.flaw != flawless {
 			f(m.key, math.NaN())
 		}
 	}

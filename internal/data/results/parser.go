@@ -15,8 +15,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/volley-batch/volley/internal/text"
-	"github.com/volley-batch/volley/internal/text/finding"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
@@ -33,15 +31,15 @@ const (
 )
 
 // Parse reads the objects of a text: one, several concatenated, or a list of
-// them. warning says which values could not be kept, and why. If the text ends
+// them. remarks say which values could not be kept, and why. If the text ends
 // inside an object (ErrTruncated), o holds the objects before it; after any
 // other error it is nil. b is not retained.
-func Parse(b []byte) (o *Object, warning *volleyv1.Finding, err error) {
+func Parse(b []byte) (o *Object, remarks Remarks, err error) {
 	return (&parser{b: text.Decode(b), line: 1}).readAll()
 }
 
 // Read is Parse for a stream of any length.
-func Read(r io.Reader) (o *Object, warning *volleyv1.Finding, err error) {
+func Read(r io.Reader) (o *Object, remarks Remarks, err error) {
 	return (&parser{r: text.NewReader(r), buf: make([]byte, readSize), line: 1}).readAll()
 }
 
@@ -135,7 +133,7 @@ func (p *parser) unexpected(want string) error {
 
 // readAll reads objects up to the end of the input. A list of objects counts as
 // their concatenation.
-func (p *parser) readAll() (*Object, *volleyv1.Finding, error) {
+func (p *parser) readAll() (*Object, Remarks, error) {
 	c := p.skipSpace()
 	list := c == '['
 	if list {
@@ -145,19 +143,19 @@ func (p *parser) readAll() (*Object, *volleyv1.Finding, error) {
 	switch {
 	case c == '{':
 	case p.err != nil:
-		return nil, nil, p.err
+		return nil, Remarks{}, p.err
 	case p.atEnd():
-		return nil, nil, fmt.Errorf("invalid JSON: %w: it is empty", ErrTruncated)
+		return nil, Remarks{}, fmt.Errorf("invalid JSON: %w: it is empty", ErrTruncated)
 	case list:
-		return nil, nil, errors.New(`not a JSON object but a list: give it a name, as in {"scores": […]}`)
+		return nil, Remarks{}, errors.New(`not a JSON object but a list: give it a name, as in {"scores": […]}`)
 	case c == '"' || c == '-' || c >= '0' && c <= '9':
-		return nil, nil, errors.New(`not a JSON object but a single value: give it a name, as in {"loss": 0.25}`)
+		return nil, Remarks{}, errors.New(`not a JSON object but a single value: give it a name, as in {"loss": 0.25}`)
 	default:
-		return nil, nil, p.unexpected("an object ({)")
+		return nil, Remarks{}, p.unexpected("an object ({)")
 	}
 	o, err := p.readObject("")
 	if err != nil {
-		return nil, nil, err
+		return nil, Remarks{}, err
 	}
 	for {
 		c := p.skipSpace()
@@ -175,7 +173,7 @@ func (p *parser) readAll() (*Object, *volleyv1.Finding, error) {
 			return o, joinRemarks(earlier, p.dropped), err
 		}
 		if err != nil {
-			return nil, nil, err
+			return nil, Remarks{}, err
 		}
 		p.held -= o.Merge(next)
 		o.joined = true
@@ -189,16 +187,16 @@ func (p *parser) readAll() (*Object, *volleyv1.Finding, error) {
 			if errors.Is(err, ErrTruncated) {
 				return o, joinRemarks(p.remarks, p.dropped), err
 			}
-			return nil, nil, err
+			return nil, Remarks{}, err
 		}
 		p.i++
 		p.skipSpace()
 	}
 	switch {
 	case !p.atEnd():
-		return nil, nil, p.unexpected("another object, or the end")
+		return nil, Remarks{}, p.unexpected("another object, or the end")
 	case p.err != nil:
-		return nil, nil, p.err
+		return nil, Remarks{}, p.err
 	}
 	return o, joinRemarks(p.remarks, p.dropped), nil
 }
@@ -275,8 +273,8 @@ func (p *parser) readValue(name string) (value, error) {
 		}
 		return p.valueOf(name, &w), nil
 	default:
-		b, lost := p.readScalar(name)
-		return value{json: bytes.Clone(b), lost: lost}, nil
+		b, flaw := p.readScalar(name)
+		return value{json: bytes.Clone(b), flaw: flaw}, nil
 	}
 }
 
@@ -286,8 +284,8 @@ var null = []byte("null")
 // large.
 func (p *parser) valueOf(name string, w *boundedBuffer) value {
 	if w.full {
-		p.addRemark(finding.ValueNotKept, name, tooLarge)
-		return value{json: null, lost: true}
+		p.addRemark(unreadable, name, tooLarge)
+		return value{json: null, flaw: unreadable}
 	}
 	return value{json: slices.Clip(w.b)}
 }
@@ -367,40 +365,45 @@ func (p *parser) readList(name string, w *boundedBuffer) error {
 
 // remark says what is wrong with a value, or with a key if name is empty.
 type remark struct {
-	kind       *finding.Kind
+	flaw       flaw
 	name, text string
 }
 
-// addRemark records a remark, once. Only the first three are kept.
-func (p *parser) addRemark(kind *finding.Kind, name, what string) {
+// Remarks say which values of a text are not kept as they were written.
+type Remarks struct {
+	// Text is for users. Empty: all are kept.
+	Text string
+	// HasLoss says that a value is left out for another reason than being NaN or infinite.
+	HasLoss bool
+}
+
+func (r remark) isLoss() bool { return r.flaw == unreadable }
+
+// addRemark records a remark, once. Only the first three are kept, and the first loss.
+func (p *parser) addRemark(flaw flaw, name, what string) {
 	const most = 3
-	r := remark{kind, name, "a name " + what}
+	r := remark{flaw, name, "a name " + what}
 	if name != "" {
 		r.text = quote(name) + " " + what
 	}
 	switch {
 	case slices.Contains(p.remarks, r):
-	case len(p.remarks) < most:
+	case len(p.remarks) < most, r.isLoss() && !slices.ContainsFunc(p.remarks, remark.isLoss):
 		p.remarks = append(p.remarks, r)
 	default:
 		p.dropped = true
 	}
 }
 
-// joinRemarks returns nil for none. A user who ignores NaN still hears of a value that is lost beside one.
-func joinRemarks(remarks []remark, more bool) *volleyv1.Finding {
-	if len(remarks) == 0 {
-		return nil
-	}
+func joinRemarks(remarks []remark, more bool) Remarks {
 	var texts []string
 	for _, r := range remarks {
 		texts = append(texts, r.text)
 	}
-	if more {
+	if more && len(texts) > 0 {
 		texts = append(texts, "and more values")
 	}
-	gravest := remarks[max(0, slices.IndexFunc(remarks, func(r remark) bool { return r.kind == finding.ValueNotKept }))]
-	return gravest.kind.NewWithRemedy(text.Clip(gravest.name, 60), strings.Join(texts, "; "), "")
+	return Remarks{strings.Join(texts, "; "), slices.ContainsFunc(remarks, remark.isLoss)}
 }
 
 // maxKey is the length of the longest name, in bytes.
@@ -452,7 +455,7 @@ func (p *parser) readString(name string, w *boundedBuffer) error {
 		switch c {
 		case '"':
 			if !w.full && !utf8.Valid(w.b[from:]) {
-				p.addRemark(finding.ValueNotKept, name, "is not valid UTF-8")
+				p.addRemark(repaired, name, "is not valid UTF-8")
 				valid := text.Valid(string(w.b[from:]))
 				w.b = append(w.b[:from], valid...)
 			}
@@ -460,7 +463,7 @@ func (p *parser) readString(name string, w *boundedBuffer) error {
 			return nil
 		case '\\':
 			if !p.readEscape(w) {
-				p.addRemark(finding.ValueNotKept, name, `has a \ that starts no JSON escape, and is kept as it is`)
+				p.addRemark(repaired, name, `has a \ that starts no JSON escape, and is kept as it is`)
 			}
 		default:
 			if c == '\n' {
@@ -530,42 +533,43 @@ var endsWord = func() (t [256]bool) {
 }()
 
 // readScalar reads a number or a keyword and returns it as JSON, valid until
-// the next call. lost says that it could not be kept.
-func (p *parser) readScalar(name string) (b []byte, lost bool) {
+// the next call.
+func (p *parser) readScalar(name string) ([]byte, flaw) {
 	w := p.readWord()
 	if isShortDecimal(w) {
-		return w, false
+		return w, flawless
 	}
 	if len(w) > MaxValue {
-		p.addRemark(finding.ValueNotKept, name, tooLarge)
-		return null, true
+		p.addRemark(unreadable, name, tooLarge)
+		return null, unreadable
 	}
 	s := string(w)
 	switch s {
 	case "true", "false", "null":
-		return w, false
+		return w, flawless
 	case "True", "False": // of Python
-		return []byte(strings.ToLower(s)), false
+		return []byte(strings.ToLower(s)), flawless
 	case "None":
-		return null, false
+		return null, flawless
 	}
 	f, err := strconv.ParseFloat(s, 64)
 	whole := !strings.ContainsAny(s, ".eE")
 	switch valid := json.Valid(w); {
 	case valid && (err == nil || whole):
-		return w, false // as it was written
+		return w, flawless // as it was written
 	case valid:
-		p.addRemark(finding.ValueNotKept, name, "is too large for a 64-bit number")
+		p.addRemark(notFinite, name, "is too large for a 64-bit number")
 	case err == nil && !math.IsNaN(f) && !math.IsInf(f, 0):
-		return strconv.AppendFloat(nil, f, 'g', -1, 64), false
+		return strconv.AppendFloat(nil, f, 'g', -1, 64), flawless
 	case err == nil && math.IsNaN(f):
-		p.addRemark(finding.ValueNotFinite, name, "is NaN")
+		p.addRemark(notFinite, name, "is NaN")
 	case err == nil:
-		p.addRemark(finding.ValueNotFinite, name, "is infinite")
+		p.addRemark(notFinite, name, "is infinite")
 	default:
-		p.addRemark(finding.ValueNotKept, name, "is not a JSON value: "+text.Clip(s, 20))
+		p.addRemark(unreadable, name, "is not a JSON value: "+text.Clip(s, 20))
+		return null, unreadable
 	}
-	return null, true
+	return null, notFinite
 }
 
 // isShortDecimal reports whether a word is a plain number such as 12.5, the

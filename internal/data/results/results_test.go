@@ -13,7 +13,6 @@ import (
 	"unicode/utf16"
 
 	"github.com/volley-batch/volley/internal/data/results"
-	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -92,7 +91,7 @@ func TestParse(t *testing.T) {
 				if got := string(o.Append(nil)); got != tc.want {
 					t.Errorf("%s: %s, want %s", kind, got, tc.want)
 				}
-				if said := finding.Sentence(remarks); !strings.Contains(said, tc.remark) || (tc.remark == "" && said != "") {
+				if said := remarks.Text; !strings.Contains(said, tc.remark) || (tc.remark == "" && said != "") {
 					t.Errorf("%s: remarks %q, want %q", kind, said, tc.remark)
 				}
 			}
@@ -120,7 +119,7 @@ func TestRows(t *testing.T) {
 			if errors.Is(err, results.ErrTruncated) != tc.cut || err != nil && !tc.cut {
 				t.Fatal(err)
 			}
-			if got := string(o.Append(nil)); got != tc.want || finding.Sentence(remarks) != tc.remarks {
+			if got := string(o.Append(nil)); got != tc.want || remarks.Text != tc.remarks {
 				t.Errorf("%s, remarks %q; want %s, %q", got, remarks, tc.want, tc.remarks)
 			}
 		})
@@ -146,7 +145,8 @@ func TestMetric(t *testing.T) {
 		{`{"a.b": {"c": 1}}`, "a.b.c", 1, true, ""},
 		{`{"loss": " 0.25 "}`, "loss", 0.25, true, ""},
 		{`{"solved": true}`, "solved", 1, true, ""},
-		{`{"loss": NaN}`, "loss", 0, false, ""}, // told already
+		{`{"loss": NaN}`, "loss", 0, false, ""}, // it has diverged
+		{`{"loss": tensor(1)}`, "loss", 0, false, `metric "loss" is no JSON value, or too large`},
 		{`{"loss": null}`, "loss", 0, false, "is null"},
 		{`{"loss": "low"}`, "loss", 0, false, "is text, not a number"},
 		{`{"loss": "inf"}`, "loss", 0, false, "is text, not a number"},
