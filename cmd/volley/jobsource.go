@@ -102,9 +102,6 @@ func (j *jobSource) loadJobs(ctx context.Context, a *app, l *launch.Launch) erro
 	for _, dir := range j.NewFolders {
 		a.note("created the folder " + dir)
 	}
-	if hasManyTasks {
-		l.Jobs[0].AddWarnings(oneline.WarnOfSharedOutput(ctx, l.Jobs[0].Loaded, j.Command))
-	}
 	return nil
 }
 

@@ -6,7 +6,7 @@
 //
 // A word that has two likely meanings is refused, with the spelling of each. All errors are about the command line.
 //
-// A guess about the files that tasks write only creates an empty folder or gives a warning.
+// A guess about the files that tasks write only creates an empty folder.
 //
 // [NewMap] reads standard input to its end, and keeps piped lines and arguments in a temporary file until [Job.Close].
 // Its memory does not grow with the lines. Paths are relative to the current directory.

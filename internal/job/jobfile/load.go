@@ -192,6 +192,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	spec.HasExtendedNames = hasExtendedNames(spec, l.report.late)
 	checkGrow(ctx, l.report, spec, l.data, root)
 	warnOfWholeShards(l.report, spec, root)
+	warnOfSharedOutput(ctx, l, base)
 	warnOfPitfalls(l.report, spec, l.size, root, inputs)
 	texts := readProgramTexts(cachedFiles{l.o.Cache}, spec, inputs)
 	spec.NeedsMetricFiles = needsMetricFiles(spec, texts, inputs)

@@ -5,4 +5,6 @@
 //
 // Values of placeholders are text: they are no wildcards, and cannot lead out of the working directory, or out of the
 // folder that `to` names before its first placeholder.
+//
+// [FindCommandFiles] says which files the command itself names, and what it is known to do with them.
 package outputpaths

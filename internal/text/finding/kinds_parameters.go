@@ -40,7 +40,7 @@ var (
 		Name:     "output-name-shared",
 		Severity: Warning,
 		Default:  Fail,
-		Meaning:  "A line gives two tasks the same new file in your folder, as `out/{basename}` does for `a/x.jpg` and `b/x.jpg`.",
+		Meaning:  "The command gives two records or points the same file to write, as `out/{basename}` does for `a/x.jpg` and `b/x.jpg`.",
 		Remedy:   "put `{index}` into the name, or write beside the input, as in `{noext}.out`",
 	})
 	ValueNotSwept = define(topicJobFiles, &Kind{
