@@ -46,12 +46,8 @@ func TestFindingsOfRows(t *testing.T) {
 		kind   *finding.Kind
 		reason string
 	}{
-		{`{"line": "a"}`, finding.RecordsWithoutRow, "records without a row count as done (in one task, 1 of its 2); with `onError` in the job file they would fail"},
-		{`{"line": "a"}\n{"line": "b"}\n{"line": "b"}`, finding.RowLeftOut, "results.jsonl: several rows for one record; the last counts, so put several values into a list"},
-		{`{"v": 1}`, finding.RowsNotMatched, `results.jsonl: 1 row for 2 records, so those that do not name their record are left out: give each a key of its record, or "record": N; ` +
-			"records without a row count as done (in one task, 2 of its 2); with `onError` in the job file they would fail"},
-		{`{"v": 1}\n{"v": 1}`, finding.RowsMatchedByGuess, "rows were matched with records by their order alone, which goes wrong unnoticed if the program reorders them, " +
-			"or leaves one out before an interruption: repeat a field of the record, such as its id, in each row, and more fields if records share it"},
+		{`{"line": "a"}\n{"line": "b"}\n{"line": "b"}`, finding.RowLeftOut, "results.jsonl: several rows for one record; only one can be kept, so put several values into a list"},
+		{`{"v": 1}`, finding.RowsNotMatched, `results.jsonl: 1 row for 2 records, so those that do not name their record are left out: give each a key of its record, or "record": N`},
 	} {
 		spec := x.mapOfLines(`printf '`+tc.rows+`\n' > "$VOLLEY_RESULTS" # {records}`, "a", "b")
 		wantRemark(t, x.runAs(uint64(i+1), spec, 1)[0], tc.kind, tc.reason)
@@ -80,13 +76,4 @@ done`, "a", "bad")
 			t.Errorf("got %v", f)
 		}
 	}
-}
-
-func TestFindingOfAWarmProgramThatFailsAtItsEnd(t *testing.T) {
-	t.Parallel()
-	x := newSite(t, 1)
-	spec := x.mapOfLines(`read r; echo '{"v": 1}'; read r; exit 1`, "a")
-	spec.GetSpace().GetMap().Serve = true
-	spec.GetSpace().GetMap().ServeLines = true
-	findingtest.WantKind(t, finding.RowsMaybeShifted, x.run(spec, 1)[0].findings...)
 }

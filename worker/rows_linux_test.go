@@ -142,15 +142,6 @@ done`, "a", "large", "b")
 	}
 }
 
-func TestRowsMatchedByOrderAloneAreToldOnce(t *testing.T) {
-	t.Parallel()
-	x := newSite(t, 1)
-	spec := x.mapOfLines(`sed 's/.*/{"v": 1}/' "$VOLLEY_RECORDS" > "$VOLLEY_RESULTS"`, strings.Fields(strings.Repeat("a ", 200))...)
-	if got := x.run(spec, 2); !strings.Contains(got[0].reason, "by their order alone") || got[1].reason != "" {
-		t.Errorf("%+v", got)
-	}
-}
-
 func TestLogLinesOfAWarmProgram(t *testing.T) {
 	t.Parallel()
 	const log, row = `echo '{"level":30}'; `, `echo '{"v":1}'; `
@@ -163,7 +154,8 @@ func TestLogLinesOfAWarmProgram(t *testing.T) {
 	}{
 		"the only row":           {1, "read r; " + row + "read r; true", 1, true, ""},
 		"before the only row":    {1, "read r; " + log + "read r; " + row, 0, false, "more than one line for a record"},
-		"no clean exit":          {1, "read r; " + row + "read r; exit 1", 1, true, "a log line on its standard output may have been taken for a row"},
+		"no clean exit":          {1, "read r; " + row + "read r; exit 1", 0, false, "did not exit with 0"},
+		"a log line and a crash": {3, "read r; " + row + "read r; " + row + "read r; " + log + "exit 3", 2, false, "did not exit with 0"},
 		"a crash while in doubt": {4, "read r; " + row + "read r; " + row + "read r; " + log + "read r; exit 3", 2, false, "ended before its rows could be checked"},
 	} {
 		t.Run(name, func(t *testing.T) {

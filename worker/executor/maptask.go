@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -45,14 +44,6 @@ const (
 // printedResult is the output of a task whose result is what it has printed. With it, a later job runs the
 // task's other records again if it has lost one.
 const printedResult = "{}"
-
-// Warnings about rows that do not name their record.
-const (
-	byOrderWarning = "rows were matched with records by their order alone, which goes wrong unnoticed if the program reorders them, " +
-		"or leaves one out before an interruption"
-	repeatPathRemedy = "repeat the record's `path` in each row"
-	shiftedWarning   = "rows from before the task was interrupted may be on the wrong records"
-)
 
 // writeRowsRemedy is for a results.jsonl that is not read.
 const writeRowsRemedy = "write rows to the file $VOLLEY_RESULTS"
@@ -91,17 +82,14 @@ type mapTask struct {
 	errorLine string
 	// stderrFrom is the size of the attempt's standard error before the current process.
 	stderrFrom int64
-	// byOrderAlone and orderRefuted: records.Summary has said so of some process.
-	byOrderAlone, orderRefuted bool
 
 	// Of the current process.
 	offsets   []sharding.Run
 	collector *records.Collector // nil: it has not started, or its rows have been collected
 	rows      records.Summary
-	// sharedRows is the path of results.jsonl in a directory that tasks share, and sharedBefore its stamp at
-	// the start. Empty: the task has a directory of its own.
-	sharedRows   string
-	sharedBefore records.Stamp
+	marks     []fileMark
+	// notes are for the beginning of its log.
+	notes []string
 }
 
 // endedProcess is a process of a mapTask.
@@ -240,6 +228,7 @@ func (m *mapTask) newTracker() error {
 	task := records.Task{
 		Job: t.Job, Lease: t.Lease, Index: t.Index, Records: runs, Done: t.DoneRecords, DataSet: prep.encodedData,
 		Retried: t.Attempt > 1, Fused: t.Count > 1, HasOutputs: prep.outputs != nil && prep.outputs.OfRecords, InParts: writesParts(t.Spec),
+		KeepsAllRows: slices.Contains(t.Spec.GetWarningRules().GetError(), finding.RowLeftOut.Name),
 	}
 	if m.spec.GetGrow() != nil {
 		task.GrowColumns, task.AddedRecord = m.spec.GetData().GetColumns(), t.AddedRecord
@@ -311,31 +300,12 @@ func (m *mapTask) runProcesses(adopted []sharding.Run, r *Result) {
 		verdict, err = m.search.Do(nil)
 	}
 	m.setResult(verdict, r)
-	if n := m.search.WithoutRow(); n > 0 && m.tracker.Len() > 1 {
-		message := fmt.Sprintf("records without a row count as done (in one task, %d of its %d)", n, m.tracker.Len())
-		r.addRemark(finding.RecordsWithoutRow.New("", message, "count", fmt.Sprint(n)))
-	}
-	m.warnOfOrder(r)
 	if err != nil && r.succeeded() {
 		r.Outcome = volleyv1.Outcome_OUTCOME_FAILED
 		r.addReason("its rows cannot be read back: " + err.Error())
 	}
 	if !r.Abandoned {
 		s.endKeptOutput(t, r)
-	}
-}
-
-// warnOfOrder adds to r what is uncertain about rows that were matched by their order.
-func (m *mapTask) warnOfOrder(r *Result) {
-	switch {
-	case m.orderRefuted && len(m.tracker.Task().Done) > 0:
-		r.addRemark(finding.RowsMaybeShifted.New("", shiftedWarning))
-	case m.byOrderAlone && !m.orderRefuted && r.succeeded() && !m.slot.prep.warnedOfOrder.Swap(true): // once for each worker
-		warning := finding.RowsMatchedByGuess.New("", byOrderWarning)
-		if m.slot.prep.data.files {
-			warning.Remedy = repeatPathRemedy
-		}
-		r.addRemark(warning)
 	}
 }
 
@@ -371,6 +341,10 @@ func (m *mapTask) runProcess(offsets []sharding.Run) records.Outcome {
 		t.Objects.NextProcess()
 	}
 
+	m.failForFindings(&r)
+	if len(m.marks) > 0 {
+		m.endMarks(r)
+	}
 	m.written.takeFrom(t.Spec, &r)
 	out := records.Outcome{Ending: m.endingOf(&r), Summary: m.rows, HasResult: r.hasOwnResult()}
 	alone := records.Count(offsets) == 1
@@ -393,6 +367,7 @@ func (m *mapTask) awaitAdopted(x *adoptedProcess, r *Result) {
 	c := s.adoptExecution(m.task, x.Adopted)
 	c.mapTask, c.runs, c.resultsPath = m, m.tracker.Records(m.offsets), m.collector.Process().Path
 	adoptPlacedFiles(s, c)
+	m.marks = s.prep.unfinished.adopt(s, c)
 	s.answers.BeginProcess(describeProgram(c)) // its records are known now
 	s.outputs.addProcess(c, m.offsets)
 	m.followRows()
@@ -414,24 +389,57 @@ func (m *mapTask) awaitAdopted(x *adoptedProcess, r *Result) {
 	s.leaveDir(c)
 }
 
+// markFiles is called when the command of c is built: see unfinishedFiles.
+func (m *mapTask) markFiles(c *execution) (err error) {
+	m.marks, m.notes, err = m.slot.prep.unfinished.begin(m.slot, c)
+	return err
+}
+
+// endMarks is called when the process of one record has ended with r. Its row may have failed the record.
+func (m *mapTask) endMarks(r Result) {
+	if r.succeeded() && m.tracker.HasFailed(m.offsets[0].First) {
+		r.Outcome = volleyv1.Outcome_OUTCOME_FAILED
+	}
+	m.slot.prep.unfinished.end(m.marks, &r)
+	m.marks = nil
+}
+
+// failForFindings fails the records of a process that has succeeded with a finding which is an error, as far as they
+// have no row. Otherwise they would be done, and the next attempt would succeed without them.
+func (m *mapTask) failForFindings(r *Result) {
+	f := m.findError(r)
+	if f == nil {
+		return
+	}
+	m.tracker.FailUnanswered(m.offsets, finding.DescribeError(f))
+	if records.Count(m.offsets) == 1 {
+		m.failure = new(*r)
+		m.failure.FailForFindings(m.task.Spec.GetWarningRules())
+	}
+}
+
+// findError returns nil unless a process has succeeded with a finding which the job's rules make an error.
+func (m *mapTask) findError(r *Result) *volleyv1.Finding {
+	if !r.succeeded() {
+		return nil
+	}
+	return finding.FirstError(m.task.Spec.GetWarningRules(), r.findings)
+}
+
 // beginRows is called right before the process of c starts. seq is its number at the supervisor; 0: none.
 func (m *mapTask) beginRows(c *execution, seq uint64) {
+	for _, note := range m.notes {
+		m.writeNote(note)
+	}
 	p := m.describeProcess(c, seq)
 	if !c.ownDir {
 		c.removeFile(p.Path) // an earlier process of the task may have left it
-		m.sharedRows = filepath.Join(c.dir, records.FileName)
-		m.sharedBefore = m.stampOfSharedRows()
 	} else if m.slot.prep.hasInput(records.FileName) {
 		p.Before = records.StampOf(p.Path)
 	}
 	m.collector = records.NewCollector(m.tracker, p, m.source())
 	m.outputs.addProcess(c, m.offsets)
 	m.followRows()
-}
-
-func (m *mapTask) stampOfSharedRows() (stamp records.Stamp) {
-	m.slot.prep.owner.rights.Try(func() { stamp = records.StampOf(m.sharedRows) })
-	return stamp
 }
 
 func (m *mapTask) describeProcess(c *execution, seq uint64) records.Process {
@@ -460,13 +468,13 @@ func (m *mapTask) collectRows(r *Result, mayHaveFile bool, remarks *selfreport.R
 	if m.collector == nil {
 		return false
 	}
-	m.endRows(m.endingOf(r), mayHaveFile)
+	how := m.endingOf(r)
+	if m.findError(r) != nil {
+		how = records.Failed
+	}
+	m.endRows(how, mayHaveFile)
 	for _, list := range m.rows.Findings {
 		remarks.WarnTogether(list)
-	}
-	if m.sharedRows != "" && m.rows.Rows == 0 && m.stampOfSharedRows() != m.sharedBefore {
-		const message = "results.jsonl is not read in a workdir that tasks share, where they may overwrite it"
-		remarks.Warn(finding.ResultsNotRead.NewWithRemedy(records.FileName, message, writeRowsRemedy))
 	}
 	return m.rows.FileRecorded
 }
@@ -478,12 +486,10 @@ func (m *mapTask) endRows(how records.Ending, mayHaveFile bool) {
 		m.collector.DistrustOrder()
 	}
 	m.rows, m.collector = m.collector.End(how, mayHaveFile), nil
-	m.byOrderAlone = m.byOrderAlone || m.rows.ByOrderAlone
 	if m.rows.Rows > 0 {
 		prep.reportsRows.Store(true)
 	}
 	if m.rows.OrderRefuted {
-		m.orderRefuted = true
 		prep.orderRefuted.Store(true)
 	}
 }

@@ -142,10 +142,9 @@ type Prepared struct {
 	tracksRecords bool               // see sharding.TracksRecords
 	// orderRefuted: a task has shown that the program does not write one row for each record.
 	orderRefuted *atomic.Bool
-	// warnedOfOrder: a task has said that its rows were matched by their order alone.
-	warnedOfOrder *atomic.Bool
 	// reportsRows: a task has reported a row.
 	reportsRows *atomic.Bool
+	unfinished  *unfinishedFiles // nil: no file is set aside
 
 	baseEnv   []string          // variables that are the same for all tasks
 	env       []envTemplate     // variables with placeholders

@@ -218,7 +218,11 @@ func (p *preparer) prepareData(ctx context.Context, j *Job, prep *Prepared) (err
 		}
 	}
 	prep.records, prep.tracksRecords = prep.data, sharding.TracksRecords(j.Spec)
-	prep.orderRefuted, prep.warnedOfOrder, prep.reportsRows = new(atomic.Bool), new(atomic.Bool), new(atomic.Bool)
+	prep.orderRefuted = new(atomic.Bool)
+	prep.reportsRows = new(atomic.Bool)
+	if prep.owner.rights != nil || !p.cfg.tasksHaveOtherUser() { // a job must not move files with the rights of root
+		prep.unfinished = newUnfinishedFiles(j.Spec, prep.owner.rights)
+	}
 	prep.setParamNames(data.GetColumns())
 	prep.encodedData, err = encodeDataSet(j.Spec)
 	return err

@@ -396,6 +396,9 @@ func (s *Slot) runCurrent(r *Result) {
 		err = s.buildCommand(c)
 		s.notes.begin(s, c)
 	}
+	if err == nil && c.mapTask != nil {
+		err = c.mapTask.markFiles(c)
+	}
 	if err == nil && ownsNodeDir(c.task) {
 		err = openNodeDir(s, c)
 	}

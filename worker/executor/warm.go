@@ -680,8 +680,9 @@ func (x *warmRun) collectEnd(w *WarmProgram, timedOut time.Duration, probedAt ti
 	case st.InDoubt && st.Holds > 0:
 		w.session.DropDoubtful() // nothing can confirm their order any more
 		st.Wrong = fmt.Errorf("it ended before its rows could be checked; perhaps %w", warm.ErrExtraLine)
-	case !end.succeeded() && !st.RepeatsID: // it may have died between a log line and its row, or only of the end of its input
-		x.tasks.notes.hasUnchecked = true
+	case st.InDoubt && !end.succeeded() && !st.RepeatsID: // it may have died between a log line and its row
+		w.session.DropDoubtful()
+		st.Wrong = errors.New("it did not exit with 0 at the end of its input, so its last lines may be no rows")
 	}
 	w.session.Finish()
 	switch {

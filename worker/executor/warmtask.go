@@ -105,10 +105,6 @@ func (t *warmTask) judge(r *Result, notes *warmNotes) {
 	if notes.hadLateRow && r.succeeded() && !t.task.job.warmHistory.flushes.Load() {
 		r.addRemark(finding.RowsNotFlushed.New("", "a row came only after the program's input was closed, which costs seconds"))
 	}
-	if notes.hasUnchecked {
-		const message = "the program did not exit with 0, so a log line on its standard output may have been taken for a row"
-		r.addRemark(finding.RowsMaybeShifted.NewWithRemedy("", message, "print logs to standard error"))
-	}
 	notes.report.Warn(t.queue.Finding())
 	if t.source.hadNonUTF8Name {
 		notes.report.Warn(nonUTF8Warning)

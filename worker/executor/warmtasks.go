@@ -16,8 +16,6 @@ type warmNotes struct {
 	report selfreport.Report
 	// hadLateRow is set if one of flushProbes has found a row waiting.
 	hadLateRow bool
-	// hasUnchecked is set if a line counts as a row, although the end of its process has not confirmed that.
-	hasUnchecked bool
 	// crash tells of the first crash after which the program was started again; nil: none.
 	crash *volleyv1.Finding
 }

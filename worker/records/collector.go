@@ -68,14 +68,14 @@ type Summary struct {
 	OrderRefuted bool
 	// Proposed: the process has not succeeded, and rows were matched by their order.
 	Proposed bool
-	// ByOrderAlone: rows were matched by their order, and nothing in them confirms it.
-	ByOrderAlone bool
 	// HasFile: the process has made a file for rows, even if that is empty.
 	HasFile bool
 	// FileRecorded: there is a file, and all its lines are in the write-ahead file.
 	FileRecorded bool
 	// Error is that of the row of a single record, if the process has not succeeded.
 	Error string
+	// unreadable is the error of the records without a row, if a line may have been theirs.
+	unreadable string
 	// Remarks say what was left out, for the reason of the attempt.
 	Remarks []string
 	// Findings has the findings of each of Remarks.
@@ -216,6 +216,9 @@ func (c *Collector) End(how Ending, mayHaveFile bool) (sum Summary) {
 	if c.hasSocketRows {
 		c.takeRows(socketName, true, how, true, &sum, c.readSocketRows)
 	}
+	if how == Succeeded && sum.unreadable != "" {
+		c.tracker.FailUnanswered(c.proc.Offsets, sum.unreadable)
+	}
 	c.tracker.AwaitOutputs()
 	if c.announced {
 		c.tracker.writeFrame(frameProcessEnd, nil, false)
@@ -273,7 +276,10 @@ func (c *Collector) takeRows(origin string, withErrors bool, how Ending, orderKn
 		return false
 	}
 	refuted := p.refutesOrder(how)
-	warnings := p.listWarnings(origin, how)
+	warnings := finding.Append(nil, p.warnOfMatching(origin, how))
+	if p.leftOut > 0 {
+		sum.unreadable = p.describeUnreadable(origin)
+	}
 	sum.OrderRefuted = sum.OrderRefuted || refuted
 	sum.addRemark(warnings...)
 	if p.row.sawNonFinite {
@@ -281,10 +287,12 @@ func (c *Collector) takeRows(origin string, withErrors bool, how Ending, orderKn
 	}
 	// Without a count to check, a line that was left out may have shifted the rows after it.
 	useOrder := !refuted && orderKnown && (how == Succeeded || !c.proc.DistrustOrder && p.leftOut == 0 && p.doubts == 0)
+	// No later process of the task would notice that the program has passed over a record, so the records run again.
+	isUnchecked := how == Interrupted && !confirmed && !p.hasOneRowEach()
+	useOrder = useOrder && !isUnchecked
 	useDoubtful := how == Succeeded || p.matcher.sawZero || p.matcher.reading.fromOne
 	sum.AnswersAll = sum.AnswersAll || p.answersAll() && (p.byOrder == 0 || useOrder) && (p.doubts == 0 || useDoubtful)
 	useOrder, useDoubtful = useOrder && p.byOrder > 0, useDoubtful && p.doubts > 0
-	sum.ByOrderAlone = sum.ByOrderAlone || useOrder && !confirmed && p.ambiguous == nil
 	if useOrder || useDoubtful {
 		again := c.newPass(withErrors, how, p.matcher.reading)
 		if useDoubtful {
@@ -298,7 +306,7 @@ func (c *Collector) takeRows(origin string, withErrors bool, how Ending, orderKn
 		read(again)
 		again.releaseIfFinished(how)
 	}
-	return how == Succeeded && len(warnings) == 0
+	return how == Succeeded && len(warnings) == 0 && p.leftOut == 0
 }
 
 // chooseReading reads the rows in the way that fits them best, and returns that pass. confirmed says that their
@@ -333,9 +341,6 @@ func (c *Collector) chooseReading(withErrors bool, how Ending, read func(*pass))
 	case !r.renamed.reordered && !refuted:
 		return p, r.renamed.evidence > mayBeComputed && !r.renamed.narrowed
 	case r.renamed.evidence == mayBeComputed:
-		if how == Succeeded {
-			p.ambiguous = r.renamed
-		}
 	case how == Succeeded:
 		readAs(r)
 	default: // some rows may also refer to other records, so neither their values nor their order count
@@ -346,7 +351,7 @@ func (c *Collector) chooseReading(withErrors bool, how Ending, read func(*pass))
 
 // newPass returns a pass that takes the rows that name their record, if they count.
 func (c *Collector) newPass(withErrors bool, how Ending, r reading) *pass {
-	p := &pass{matcher: newMatcher(c.offsets.len(), c.proc.Files, r, c.visitRecords), withErrors: withErrors}
+	p := &pass{matcher: newMatcher(c.offsets.len(), c.proc.Files, r, c.visitRecords), withErrors: withErrors, failsRepeats: c.tracker.task.KeepsAllRows}
 	if how == Succeeded || !c.proc.AllOrNothing {
 		p.sure = c.recordRow
 	}

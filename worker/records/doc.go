@@ -13,6 +13,8 @@
 // Its values may stand under another name, if all rows agree on that: see renamedFinder.
 // Rows that are matched by order count only if the program writes one for each record: those of a process
 // that did not succeed are proposals, until the other processes of the task have had a chance to refute that.
+// After an interruption they count only if their values confirm their order.
+// A record without a row is done, as for a filter, unless its process has written a line that cannot be read.
 //
 // A [Search] decides which records each process of a task gets, until the bad ones have run alone.
 package records

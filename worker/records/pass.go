@@ -10,11 +10,18 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
+const (
+	severalRows   = "several rows for one record"
+	useListRemedy = "so put several values into a list"
+)
+
 // pass is one reading of the rows in a file or on a socket. Its entries name records by their position.
 type pass struct {
 	matcher *matcher
 	// withErrors: the key "error" makes a record fail.
 	withErrors bool
+	// failsRepeats: so does a second row.
+	failsRepeats bool
 	// sure takes the rows that name their record, doubtful those that may, and ordered the others; nil: they
 	// are only counted.
 	sure, doubtful, ordered func(rows.Entry)
@@ -27,8 +34,6 @@ type pass struct {
 	leftOut                         int    // lines
 	firstLeftOut                    string // says why
 	tooMany                         bool   // a row has found no record, so the rest was not read
-	// ambiguous may say which record a row is for, or be computed; nil: there is no such field.
-	ambiguous *renamedField
 	// latest is held back, since the program may not be done with its record. takeLatest gets it; nil: nobody.
 	latest     rows.Entry
 	takeLatest func(rows.Entry)
@@ -84,6 +89,9 @@ func (p *pass) holdRow(m match) {
 		message = p.row.errorMessage()
 	}
 	switch {
+	case m.repeated && p.failsRepeats:
+		message = severalRows + ", " + useListRemedy
+		p.buf = append(p.buf[:0], message...)
 	case message != "":
 		p.buf = append(p.buf[:0], message...)
 		p.errors++
@@ -117,9 +125,10 @@ func (p *pass) releaseLatest() {
 // record were left, the next attempt would succeed without running.
 func (p *pass) releaseIfFinished(how Ending) {
 	switch {
-	case how == Succeeded, p.latest.Failed:
-	case p.repeated > 0:
+	case how == Succeeded:
+	case p.repeated > 0 && (p.failsRepeats || !p.latest.Failed):
 		return
+	case p.latest.Failed:
 	case how != Interrupted && p.answersAll() && p.errors == 0:
 		return
 	}
@@ -136,23 +145,16 @@ func (p *pass) refutesOrder(how Ending) bool {
 	return p.tooMany || p.byOrder > 0 && (p.repeated > 0 || p.matcher.reordered || how == Succeeded && !p.hasOneRowEach())
 }
 
-// listWarnings says what was not recorded of the rows from a file or the socket; empty: every line was.
-func (p *pass) listWarnings(origin string, how Ending) (list []*volleyv1.Finding) {
-	if p.leftOut > 0 {
-		message := p.firstLeftOut + "; it is left out"
-		if p.leftOut > 1 {
-			message += " with " + countOf(uint64(p.leftOut-1), "other line")
-		}
-		list = append(list, finding.RowLeftOut.New(origin, message))
+// describeUnreadable is the error of the records without a row, once a line was left out.
+func (p *pass) describeUnreadable(origin string) string {
+	message := "it has no row that can be read: " + origin + ": " + p.firstLeftOut
+	if p.leftOut > 1 {
+		message += " (and " + countOf(uint64(p.leftOut-1), "other line") + ")"
 	}
-	list = finding.Append(list, p.warnOfMatching(origin, how))
-	if len(list) > 0 {
-		list[0].Text = origin + ": " + list[0].GetText()
-	}
-	return list
+	return message
 }
 
-// warnOfMatching returns nil if each row is certain to be with its record.
+// warnOfMatching returns nil if each row is kept with its record.
 func (p *pass) warnOfMatching(origin string, how Ending) *volleyv1.Finding {
 	var why string
 	switch {
@@ -163,24 +165,14 @@ func (p *pass) warnOfMatching(origin string, how Ending) *volleyv1.Finding {
 	case p.refutesOrder(how):
 		why = countOf(p.rows, "row") + " for " + countOf(p.matcher.count, "record")
 	}
-	const repeatColumn = "repeat %q under its own name to be sure"
-	switch renamed := p.matcher.reading.renamed; {
+	switch {
 	case why != "" && p.matcher.sawNarrowed:
 		const remedy = `repeat fields that tell the records apart, or add "record": N`
-		return finding.RowsNotMatched.NewWithRemedy(origin, why+", so those whose key fits several records are left out", remedy)
+		return finding.RowsNotMatched.NewWithRemedy(origin, origin+": "+why+", so those whose key fits several records are left out", remedy)
 	case why != "":
-		return finding.RowsNotMatched.New(origin, why+", so those that do not name their record are left out")
+		return finding.RowsNotMatched.New(origin, origin+": "+why+", so those that do not name their record are left out")
 	case p.repeated > 0:
-		return finding.RowLeftOut.New(origin, "several rows for one record; the last counts, so put several values into a list")
-	case p.matcher.weakKey != "" && how == Succeeded:
-		message := fmt.Sprintf("rows were matched with records by %q, not by their order", p.matcher.weakKey)
-		return finding.RowsMatchedByGuess.NewWithRemedy(origin, message, "if the program computes that value, give it another name")
-	case renamed != nil:
-		message := fmt.Sprintf("rows were matched with records by %q, which has the values of %q, not by their order", renamed.key, renamed.column)
-		return finding.RowsMatchedByGuess.NewWithRemedy(origin, message, fmt.Sprintf(repeatColumn, renamed.column))
-	case p.ambiguous != nil:
-		message := fmt.Sprintf("rows were matched with records by their order, although %q has the values of %q in another", p.ambiguous.key, p.ambiguous.column)
-		return finding.RowsMatchedByGuess.NewWithRemedy(origin, message, fmt.Sprintf(repeatColumn, p.ambiguous.column))
+		return finding.RowLeftOut.New(origin, origin+": "+severalRows+"; only one can be kept, "+useListRemedy)
 	}
 	return nil
 }

@@ -77,8 +77,7 @@ type Search struct {
 	distrust    bool          // see Process.DistrustOrder
 	// checksOrder: the next process has the record at which the last one failed, if the order of its rows is right.
 	checksOrder bool
-	hasRows     bool   // a process has reported some
-	withoutRow  uint64 // records that are done without a row, although others have one
+	hasRows     bool // a process has reported some
 }
 
 // part is a list of offsets that is yet to run.
@@ -90,9 +89,6 @@ type part struct {
 
 // DistrustsOrder reports whether a process has shown that the program does not write one row for each record.
 func (s *Search) DistrustsOrder() bool { return s.distrust }
-
-// WithoutRow counts the records that are done without a row, although the program reports rows.
-func (s *Search) WithoutRow() uint64 { return s.withoutRow }
 
 // Do runs the search. If adopted is not nil, these are the offsets of a process that runs already, and the
 // first call of Run waits for it.
@@ -221,7 +217,8 @@ func (s *Search) planParts(offsets []sharding.Run, n uint64, failedBefore bool) 
 // checkOrder forgets the proposals of earlier processes if this one shows that they may be wrong.
 func (s *Search) checkOrder(offsets []sharding.Run, out *Outcome) {
 	// If that record is good, the program may have passed over another, and its later rows are shifted.
-	shifted := s.checksOrder && out.Ending == Succeeded
+	// After an interruption nobody knows.
+	shifted := s.checksOrder && out.Ending != Failed
 	s.checksOrder = false
 	if shifted || out.OrderRefuted || out.Ending == Succeeded && out.Rows != Count(offsets) {
 		s.distrust = true
@@ -259,9 +256,6 @@ func (s *Search) markDone(offsets []sharding.Run) {
 		if s.hasRows && s.RowsRequired {
 			s.Tracker.Fail(offset, noRow)
 			continue
-		}
-		if s.hasRows {
-			s.withoutRow++
 		}
 		s.Tracker.Done(offset, nil)
 	}

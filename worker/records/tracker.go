@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/internal/data/filelist"
 	"github.com/volley-batch/volley/internal/data/rows"
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -70,6 +71,8 @@ type Task struct {
 	HasOutputs bool `json:",omitempty"`
 	// InParts: its rows are in Parquet files, see Tracker.DoneInPart.
 	InParts bool `json:",omitempty"`
+	// KeepsAllRows: a record fails rather than lose one of several rows, or a record that it adds.
+	KeepsAllRows bool `json:",omitempty"`
 	// EndsWithAnswer: the task ends with its one answer, so that would be in the spool about as soon as in a file of
 	// its own. It is not written ahead.
 	EndsWithAnswer bool `json:"-"`
@@ -214,7 +217,12 @@ func (t *Tracker) Done(offset uint64, row []byte) {
 		row = withoutRepeatedPaths(row, t.cellPaths(t.Record(offset)))
 	}
 	if columns := t.task.GrowColumns; columns != nil {
-		if shorter := rows.DropLongRecords(row, columns); shorter != nil {
+		switch shorter := rows.DropLongRecords(row, columns); {
+		case shorter == nil:
+		case t.task.KeepsAllRows:
+			t.Fail(offset, fmt.Sprintf("its row adds a record that is larger than %d KiB; `warnings: {%s: warn}` leaves those out", rows.MaxAddedRecord>>10, finding.RowLeftOut.Name))
+			return
+		default:
 			row = shorter
 			t.hasDropped.Store(true)
 		}
@@ -311,6 +319,18 @@ func (t *Tracker) Fail(offset uint64, message string) {
 	t.rows = rows.Append(t.rows, rows.Entry{Record: t.Record(offset), Failed: true, Text: []byte(message)})
 	t.markFailed(offset, message)
 	t.noteAnswer(offset)
+}
+
+// FailUnanswered fails those of some offsets that have no answer.
+func (t *Tracker) FailUnanswered(offsets []sharding.Run, message string) {
+	for offset := range All(t.unanswered(offsets)) {
+		t.Fail(offset, message)
+	}
+}
+
+// HasFailed reports whether a record has failed.
+func (t *Tracker) HasFailed(offset uint64) bool {
+	return len(t.notFailed([]sharding.Run{{First: offset, Count: 1}})) == 0
 }
 
 // Flush writes all answers to the write-ahead file with one system call. After an error they are still reported.
