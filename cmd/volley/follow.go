@@ -127,13 +127,6 @@ func followUntilStuck(ctx context.Context, s *session, id string, f followOption
 	if f.view != nil {
 		p.TakeWarnings = f.takeWarnings
 	}
-	p.Alarm = func(ctx context.Context, job *volleyv1.Job) *volleyv1.Finding {
-		e, _ := s.Explain(ctx, client.Ref{ID: id}) // the watch reports a lasting error
-		return progress.Alarm(progress.Report{
-			Job: job, Style: f.style, Failures: e.GetFailures(),
-			LastLines: readLastLines(ctx, s, job, e.GetFailures()), FailedRecords: firstFailedRecords(ctx, s, job),
-		})
-	}
 	printed := func(bool) {}
 	switch {
 	case f.ordered != nil:

@@ -132,9 +132,6 @@ func readWhyReport(ctx context.Context, s *session, ref client.Ref, d *volleyv1.
 	r.LastLines = readLastLines(ctx, s, d.Job, e.Failures)
 	addFailedRecords(ctx, s, &r, d.Spec)
 	e.Warnings = readJobWarnings(ctx, s, d)
-	if !r.Table.GetWrittenByTasks() { // good records may be in an open part
-		e.Warnings = finding.Unite(e.Warnings, finding.ApplyRules(d.Spec.GetWarningRules(), finding.Append(nil, progress.Alarm(r))))
-	}
 	return r
 }
 

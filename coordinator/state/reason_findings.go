@@ -106,7 +106,7 @@ func StoredFindings(j *Job, i uint64) []*volleyv1.Finding {
 
 // fillAttemptWarnings sets Attempt.warnings and found_kinds.
 func fillAttemptWarnings(a *volleyv1.Attempt, j *Job, r *record) {
-	found := findingsOfRecord(j, r)
+	found := slices.DeleteFunc(findingsOfRecord(j, r), finding.RecordsFailed.Is) // the reason has it
 	for i, f := range found {
 		found[i] = withText(f)
 	}

@@ -18,13 +18,10 @@ func guessNeedlessRepeat(l *jobfile.Loaded, p *volleyv1.PlanJobResponse) *volley
 		return nil
 	}
 	for _, watched := range l.Watched {
-		switch name := watched.Name; {
-		case !slices.Contains(p.GetChangedPaths(), name):
 		// A configuration may be shared with other jobs, and name their outputs.
-		case watched.Folder && strings.HasPrefix(watched.Why, "named in "):
+		isNamedFolder := watched.Folder && strings.HasPrefix(watched.Why, "named in ")
+		if name := watched.Name; isNamedFolder && slices.Contains(p.GetChangedPaths(), name) {
 			return finding.NeedlessRepeat.NewWithRemedy(name, name+" is "+watched.Why, fmt.Sprintf("if tasks do not read it, add `reuse: {ignore: [%q]}`", name))
-		case p.GetRecords().GetNewRecords() > 0:
-			return finding.FolderGainedRecords.New(name, "if "+name+" has only gained the files of new records")
 		}
 	}
 	return nil

@@ -32,10 +32,9 @@ func TestGuessNeedlessRepeat(t *testing.T) {
 	t.Parallel()
 	file := &jobfile.Loaded{Watched: []jobfile.WatchedPath{{Name: "runs", Folder: true, Why: "named in config.yaml"}, {Name: "images", Folder: true}}}
 	for plan, want := range map[*volleyv1.PlanJobResponse]*finding.Kind{
-		{ChangedPaths: []string{"runs"}}:                                                 finding.NeedlessRepeat,
-		{ChangedPaths: []string{"runs"}, Hints: []string{"a doubt"}}:                     nil,
-		{ChangedPaths: []string{"images"}}:                                               nil,
-		{ChangedPaths: []string{"images"}, Records: &volleyv1.RecordPlan{NewRecords: 1}}: finding.FolderGainedRecords,
+		{ChangedPaths: []string{"runs"}}:                             finding.NeedlessRepeat,
+		{ChangedPaths: []string{"runs"}, Hints: []string{"a doubt"}}: nil,
+		{ChangedPaths: []string{"images"}}:                           nil,
 	} {
 		plan.Changed = 1
 		if got := guessNeedlessRepeat(file, plan); finding.KindNamed(got.GetKind()) != want {

@@ -73,8 +73,6 @@ type Follower struct {
 	// WorkRoot is where the worker keeps the directories of tasks; they are left out of the paths
 	// in the notice of a failure. Empty: not known.
 	WorkRoot string
-	// Alarm is called once if the job OnlyFails, and returns a warning or nil. It may be nil.
-	Alarm func(context.Context, *volleyv1.Job) *volleyv1.Finding
 	// Shown learns of the failures that the view prints. It may be nil.
 	Shown *ShownErrors
 	// TakeWarnings returns those of a list that the view has to show. Without it, the view shows none.
@@ -94,8 +92,6 @@ type Follower struct {
 	// seenAttempt is the attempt of a multi-node job that is being followed; 0: not known yet.
 	seenAttempt uint32
 	nextFetch   time.Time
-	// alarmAt is when Alarm is due; zero until the job OnlyFails.
-	alarmAt time.Time
 	// rulesByJob has the rules of the job and its steps, from their first warning on.
 	rulesByJob  map[string]*volleyv1.WarningRules
 	shownAlarms []string
@@ -173,7 +169,6 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 			continue
 		}
 		f.fetchDetails(ctx, job, now, false)
-		f.raiseAlarm(ctx, job, now)
 		if err := f.explainWait(ctx, job, now); err != nil {
 			return job, err
 		}
@@ -218,24 +213,6 @@ func (f *Follower) showFlow(ctx context.Context, job *volleyv1.Job, now time.Tim
 	f.steps, f.nextFetch = running, now.Add(max(pause, 10*time.Since(now)))
 	f.View.Update(State{Job: job, Flow: flow, Stopping: f.Stopping}, now)
 	return nil
-}
-
-func (f *Follower) raiseAlarm(ctx context.Context, job *volleyv1.Job, now time.Time) {
-	if f.Alarm == nil || f.Stopping || !OnlyFails(job) {
-		return
-	}
-	if f.alarmAt.IsZero() {
-		f.alarmAt = now
-		d, _ := f.Client.Job(ctx, client.Ref{ID: job.GetId()}) // the watch reports a lasting error
-		if d.GetSpec().GetResults().GetWrittenByTasks() {
-			f.alarmAt = now.Add(openPartGrace)
-		}
-	}
-	if now.Before(f.alarmAt) {
-		return
-	}
-	f.showWarnings(ctx, job, f.Alarm(ctx, job))
-	f.Alarm = nil
 }
 
 // takeWarnings returns those of a running job's warnings that the view has to show. They may pass, so the job's rules

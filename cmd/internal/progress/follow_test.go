@@ -385,25 +385,6 @@ func TestWaitHasTheStart(t *testing.T) {
 	}
 }
 
-func TestAlarmWaitsForOpenParts(t *testing.T) {
-	t.Parallel()
-	job := &volleyv1.Job{Id: "1", Size: 9, Counts: &volleyv1.Counts{Failed: alarmFailures}}
-	for _, hasParts := range []bool{false, true} {
-		isRaised, now := false, time.Now()
-		f := Follower{Client: serve(t, &fake{spec: &volleyv1.JobSpec{Results: &volleyv1.ResultTable{WrittenByTasks: hasParts}}})}
-		f.Alarm = func(context.Context, *volleyv1.Job) *volleyv1.Finding {
-			isRaised = true
-			return nil
-		}
-		f.raiseAlarm(t.Context(), job, now)
-		atOnce := isRaised
-		f.raiseAlarm(t.Context(), job, now.Add(openPartGrace))
-		if atOnce == hasParts || !isRaised {
-			t.Errorf("with parts %t: raised at once %t, in the end %t", hasParts, atOnce, isRaised)
-		}
-	}
-}
-
 func TestEstimatedUsageIsShownWhileTheJobRuns(t *testing.T) {
 	t.Parallel()
 	var shown []*volleyv1.Finding

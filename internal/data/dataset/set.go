@@ -199,22 +199,6 @@ func (s *Set) openTable(ctx context.Context, file int) (table.Source, func() err
 	return src, content.Close, nil
 }
 
-// MissingPartition returns a directory of a table's files that has the form key=value, as in Hive, although no
-// column has that name; "" if there is none.
-func (s *Set) MissingPartition() string {
-	if s.isFiles() || s.data.GetOpenColumns() || s.selected != nil {
-		return ""
-	}
-	for i := range s.index.files.n {
-		for key, value := range partitionsOf(s.index.files.at(i).name) {
-			if !slices.Contains(s.data.GetColumns(), key) {
-				return key + "=" + value
-			}
-		}
-	}
-	return ""
-}
-
 // Layout says which records each task has.
 func (s *Set) Layout() *sharding.Layout { return s.layout }
 

@@ -86,7 +86,6 @@ func describeShards(b *builder, list *volleyv1.UnitList, footers map[uint64]*exa
 	if err := s.endColumns(); err != nil {
 		return err
 	}
-	s.addWarnings(table.WarnOfResultColumns(b.at.label(first), s.data.GetColumns()))
 	s.schema.Identity = s.schema.identityIn(b.m)
 	s.schema.Partitions = b.allPartitions.listKeys()
 	if b.at.bucketURL != "" {

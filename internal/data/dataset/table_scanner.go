@@ -96,9 +96,6 @@ func (s *tableScanner) scanAll() error {
 		return err
 	}
 	s.data.WrittenNumbers = s.identities.hasWrittenNumbers
-	if !s.isShard {
-		s.addWarnings(table.WarnOfResultColumns(s.first, s.data.GetColumns()))
-	}
 	for _, column := range s.schema.Types.Fields {
 		s.addWarnings(column.spelling.listWarnings(s.m.GetOver(), column.Name))
 	}

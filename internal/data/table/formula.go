@@ -3,7 +3,6 @@
 package table
 
 import (
-	"bytes"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
@@ -29,20 +28,4 @@ func IsFormula(text string) bool {
 		return false
 	}
 	return text[0] == '=' || !isNumber(text) && (formulaAction.MatchString(text) || formulaTerm.MatchString(text))
-}
-
-// hasEscapedFormula reports whether a cell of a row is a formula behind an apostrophe.
-func hasEscapedFormula(syntax rowSyntax, row []byte) bool {
-	for rest, found := row, true; found; {
-		if _, rest, found = bytes.Cut(rest, []byte{'\''}); len(rest) == 0 || strings.IndexByte("=+-@", rest[0]) < 0 {
-			continue
-		}
-		for _, cell := range syntax.split(row) {
-			if formula, escaped := strings.CutPrefix(cell, "'"); escaped && IsFormula(formula) {
-				return true
-			}
-		}
-		break
-	}
-	return false
 }

@@ -228,7 +228,7 @@ func readHeader(t *textReader, o Options, delimiter byte) error {
 	d.maxCells = max(len(cells), s.paddedCells(len(cells)))
 	d.columns = min(len(cells), max(d.minCells, s.lastFilledColumn()))
 	t.header = d.header
-	t.findsTotals, t.findsEscapes = true, true
+	t.findsTotals = true
 	warnOfHeader(t, s, cells)
 	warnOfSpaces(t, s, cells)
 	return nil

@@ -103,7 +103,7 @@ func arrowSignature(field *flattable.Table) (text string) {
 	case arrowFixedSizeList:
 		text = fmt.Sprint(" length ", details.NumberAt(0, 4, 0))
 	case arrowDuration:
-		text = durationSignature(details.NumberAt(0, 2, 1))
+		text = fmt.Sprint(" duration ", details.NumberAt(0, 2, 1))
 	}
 	for _, pair := range field.TablesAt(arrowMetadata) {
 		if pair.TextAt(0) == "ARROW:extension:metadata" {

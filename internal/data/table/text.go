@@ -32,8 +32,6 @@ type textReader struct {
 	// if that looks like totals, else 0.
 	findsTotals bool
 	totalsLine  int64
-	// findsEscapes is set like findsTotals, until a cell is a formula behind an apostrophe.
-	findsEscapes bool
 	// warnedOfQuotes is set once quotes of TSV that may join lines were read as text.
 	warnedOfQuotes bool
 
@@ -236,12 +234,6 @@ func (t *textReader) nextRow() ([]byte, error) {
 			t.header = nil
 			t.warn(finding.RowNotData.NewWithRemedy(t.in.src.Name, "this row repeats the header, and runs as a record",
 				"if files were joined, remove it, or name them by a glob with `format`; if it is a record, write `header: true`"))
-		}
-		if t.findsEscapes && hasEscapedFormula(d.syntax, row) {
-			t.findsEscapes = false
-			t.warn(finding.ResultsAsSource.NewWithRemedy(t.in.src.Name,
-				"a cell has an apostrophe before a formula, as for a spreadsheet, and tasks get it with the apostrophe",
-				"write results for a program with --raw, or as JSON lines or Parquet; if the apostrophe belongs there, write `header: true`"))
 		}
 		if t.totalsLine = 0; t.findsTotals && isTotalsRow(d.syntax, row) {
 			t.totalsLine = t.line()

@@ -166,20 +166,6 @@ func isLikeRecords(header []string, columns [][]string) (like bool) {
 	return like
 }
 
-// WarnOfResultColumns warns if the columns are those of `volley results`. Some of them differ after each run of
-// the job that wrote them, and a record that differs in any field runs again.
-func WarnOfResultColumns(file string, columns []string) []*volleyv1.Finding {
-	has := func(name string) bool { return slices.Contains(columns, name) }
-	if !has("index") || !has("state") || !has("error") && !has("exitCode") {
-		return nil
-	}
-	msg := `the column "index" of these results moves when a row is added or removed, and all rows below it then run again`
-	if has("reusedFrom") {
-		msg = `the columns "index", "durationMs" and "reusedFrom" of these results change when their job runs again, and their rows then run again here too`
-	}
-	return []*volleyv1.Finding{finding.ResultsAsSource.New(file, msg)}
-}
-
 // warnOfUnicodeText warns if a file that is read as lines is what Excel saves as "Unicode Text".
 func warnOfUnicodeText(t *textReader) {
 	first, _, _ := bytes.Cut(t.in.unread(), []byte{'\n'})

@@ -39,7 +39,6 @@ func TestWarnings(t *testing.T) {
 		{"d.csv", "Samples of March\r\n\r\nsample\r\nliver\r\n", "if it is a title, write `skip: 1`"},
 		{"d.csv", "Samples of March\nroom 4\n\nsample\nliver\n", "if it is a title, write `skip: 2`"},
 		{"d.tsv", "name\trule\nall\t\"all: a\n\tcc a\"\nb\t\"b:\n\trm b\"\n", ":2: quotes could make 2 lines"},
-		{"d.csv", "id,title\n1,it's\n2,\"'=SUM(1,2)\"\n3,'=A1\n", ":3: a cell has an apostrophe before a formula"},
 		{"d.csv", "Trees,\nkind,place\noak,hill\nelm,park\n", "if it is a title, write `skip: 1`"},
 		{"d.csv", "trees,\nkind,place\noak,hill\nelm,park\n", "if it is a title, write `skip: 1`"},
 		{"d.csv", "樹木一覧,\n種類,場所\n樫,丘\n楡,公園\n", "if it is a title, write `skip: 1`"},
@@ -48,8 +47,6 @@ func TestWarnings(t *testing.T) {
 		{"d.csv", "Our trees\nkind;place\noak;hill\nelm;park\n", "if it is a title, write `skip: 1`"},
 		{"d.csv", "Our trees, March\nname,place\noak,hill\n", "if it is a title, write `skip: 1`"},
 		{"d.csv", "Our trees\nname\noak\nelm\n", "if it is a title, write `skip: 1`"},
-		{"d.parquet", testdata(t, "../../parquetpart/testdata/first.parquet"), `durations in "took" (seconds)`},
-		{"d.parquet", testdata(t, "../../parquetpart/testdata/second.parquet"), `durations in "took" (microseconds)`},
 
 		{"d.csv", "種類\n樫\n楡\n松\n", ""},
 		{"d.csv", "First name\nAda\nKen\n", ""},

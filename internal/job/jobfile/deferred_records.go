@@ -138,7 +138,6 @@ func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []*v
 		err = watchFilesInRecords(ctx, spec, data)
 	} else {
 		warnOfTable(r, root, "map.over", built.Warnings())
-		warnOfPartitions(r, data.set, m, root)
 		noteRecordsChange(ctx, spec, data)
 		err = sidecars.watchSidecars(ctx, records.GetSidecarEndings())
 	}

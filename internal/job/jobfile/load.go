@@ -356,11 +356,8 @@ func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error
 	sc := specScope(l.Spec)
 	sc.guessedTable = !hasMapFormat(root) && m.GetFormat() != volleyv1.MapFormat_MAP_FORMAT_FILES
 	newTemplateChecker(l.report, l.Spec, sc).checkAll(root)
-	if l.data.set, err = dataset.Open(ctx, l.Spec, built); err != nil {
-		return err
-	}
-	warnOfPartitions(l.report, l.data.set, m, root)
-	return nil
+	l.data.set, err = dataset.Open(ctx, l.Spec, built)
+	return err
 }
 
 // deferMap is loadMap for records that a dependency may yet write. Those that are there now stand in for them

@@ -165,7 +165,6 @@ func warnOfWholeShards(r *report, spec *volleyv1.JobSpec, root *node) {
 var settlingKeys = map[*finding.Kind]string{
 	finding.DoubtfulHeader:      "header",
 	finding.RowNotData:          "header",
-	finding.ResultsAsSource:     "header",
 	finding.CellMisread:         "delimiter",
 	finding.DoubtfulTableFormat: "format",
 	finding.SheetMisread:        "sheet",
@@ -187,22 +186,6 @@ func warnOfTable(r *report, root *node, path string, warnings []*volleyv1.Findin
 			w = withPrefix(place, w)
 		}
 		r.warn(root.find(path).node.location(), w)
-	}
-}
-
-// warnOfPartitions warns if a value is only in the names of the directories of a table, or does not reach the tasks.
-func warnOfPartitions(r *report, set *dataset.Set, m *volleyv1.Map, root *node) {
-	if n := root.get("map").get("partitions"); n != nil {
-		if n.b && m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_LINES && m.GetShard() != nil && !m.GetServe() {
-			r.warn(n.location(), finding.PartitionNotPassed.NewWithRemedy("", "{records} has only the lines, without the fields of their directories",
-				"if the program needs them, write `serve: lines`, or remove `shard`"))
-		}
-		return
-	}
-	if dir := set.MissingPartition(); dir != "" {
-		key, _, _ := strings.Cut(dir, "=")
-		r.warn(root.find("map.over").node.location(), finding.PartitionNotPassed.New(key,
-			fmt.Sprintf("%s is not a field of the records: it is only in the names of directories, such as %s", clip(key, 60), clip(dir, 100))))
 	}
 }
 

@@ -78,7 +78,7 @@ func readPointsFile(ctx context.Context, src table.Source, o table.Options) (*vo
 		record, err := r.Next()
 		if errors.Is(err, io.EOF) {
 			points, err := t.finish()
-			return points, slices.Concat(warnings, r.Warnings(), t.warnings, table.WarnOfResultColumns(src.Name, t.build.columns)), err
+			return points, slices.Concat(warnings, r.Warnings(), t.warnings), err
 		}
 		if err != nil {
 			return nil, nil, err

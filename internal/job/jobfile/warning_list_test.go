@@ -70,7 +70,6 @@ func TestKindsOfWarnings(t *testing.T) {
 		{kind: finding.SnapshotMayAge, job: mapOver("t.txt"), files: files{"t.txt": "a\n"}, o: Options{Register: true}},
 		{kind: finding.PathNotInImage, job: "command: [.venv/bin/python]" + inImage, files: files{".venv/pyvenv.cfg": "", ".venv/bin/python*": ""}, o: withImage},
 		{kind: finding.TableInOneObject, job: mapOver("t.json"), files: files{"t.json": `{"columns":["id"],"index":[0],"data":[[1]]}`}},
-		{kind: finding.PartitionNotPassed, job: mapOver("'d/*/*', format: csv"), files: files{"d/year=2024/t.csv": "shop\nnorth\n"}},
 		{kind: finding.KeyNotUnique, job: "run: a\nmap: {over: t.csv, key: id, serve: true}\nresults: {to: out, writer: tasks}", files: files{"t.csv": "id,v\n1,2\n1,3\n"}},
 		{kind: finding.RowsNotJoinable, job: mapOver("t.csv"), files: files{"t.csv": "id,v\n1,2\n1,3\n"}, o: Options{KeptColumns: &dataset.KeptColumns{Names: []string{"id"}}}},
 		{kind: finding.ColumnFilesMissing, job: mapOver("t.csv, files: f"), files: files{"t.csv": "id,f\n1,a.jpg\n2,b.jpg\n", "a.jpg": ""}},
@@ -106,7 +105,6 @@ func TestKeysSettleWarningsOfTables(t *testing.T) {
 	}{
 		{finding.DoubtfulHeader, "t.csv", "1,2\n3,4\n", "header: true"},
 		{finding.RowNotData, "t.csv", "a,b\n1,2\na,b\n", "header: true"},
-		{finding.ResultsAsSource, "t.csv", "index,state,exitCode\n0,SUCCEEDED,0\n", "header: true"},
 		{finding.CellMisread, "t.csv", "id, name\n1, ann\n", "delimiter: ','"},
 		{finding.DoubtfulTableFormat, "t.txt", "\xff\xfea\x00\t\x00b\x00\n\x00", "format: lines"},
 	} {

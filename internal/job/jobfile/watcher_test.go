@@ -338,11 +338,10 @@ func TestWarningsOfTables(t *testing.T) {
 		"command: [cat, '{f}']\nmap: {over: t.csv}": "",
 		shards:                         unwatched,
 		shards + "\ninputs: ['*.dat']": "",
-		"command: [cat]\nmap: {over: abs.csv, serve: lines}":              unwatched,
-		"command: [cat]\nmap: {over: 'd/*/*', format: csv, serve: lines}": "year is not a field",
+		"command: [cat]\nmap: {over: abs.csv, serve: lines}": unwatched,
 	} {
 		_, load := watchCase{job: job, files: files{
-			"p/t.csv": "id,f\n1,a.dat\n", "p/abs.csv": "id,f\n1,TOP/b.dat\n", "p/a.dat": "a", "b.dat": "b", "p/d/year=2024/x.csv": "shop\nnorth\n",
+			"p/t.csv": "id,f\n1,a.dat\n", "p/abs.csv": "id,f\n1,TOP/b.dat\n", "p/a.dat": "a", "b.dat": "b",
 		}}.make(t)
 		if got := load().Warnings; (len(got) == 0) != (want == "") || !strings.Contains(findingtest.Lines(got...), want) {
 			t.Errorf("%s: warnings %v, want %q", job, got, want)

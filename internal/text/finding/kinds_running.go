@@ -77,21 +77,6 @@ var (
 		Meaning:  "Tasks run again because of a file or folder that they may not depend on.",
 		Remedy:   "if tasks do not read it, name it in `reuse.ignore` or in .volleyignore",
 	})
-	FolderGainedRecords = define(topicRunning, &Kind{
-		Name:         "folder-gained-records",
-		Severity:     Info,
-		Meaning:      "All records of a map run again because a folder has changed, which may only have gained the files of new records.",
-		Remedy:       "--accept runs just those",
-		PythonRemedy: "accept=True runs just those",
-		Separator:    ", ",
-	})
-	FirstTasksFailed = define(topicRunning, &Kind{
-		Name:           "first-tasks-failed",
-		Severity:       Warning,
-		Meaning:        "A job runs on, although all its tasks or records so far have failed in the same way.",
-		Remedy:         "`volley cancel --terminate <job>` stops the job; `maxFailures: 20` in the job file would do so by itself",
-		FunctionRemedy: "`volley cancel --terminate <job>` stops the job; maxFailures=20 would do so by itself",
-	})
 	CompanionFailed = define(topicRunning, &Kind{
 		Name:     "companion-failed",
 		Severity: Warning,

@@ -18,12 +18,6 @@ var (
 		Remedy:         "remove it from the file; if it is a record, write `header: true`",
 		FunctionRemedy: `remove it from the file; if it is a record, give the source as {"over": FILE, "header": True}`,
 	})
-	ResultsAsSource = define(topicRecords, &Kind{
-		Name:     "results-as-source",
-		Severity: Warning,
-		Meaning:  "The table was written by `volley results` for people, and has columns or escapes that are no data.",
-		Remedy:   "write the file with `volley results --data-only`; if tasks need such columns, write `header: true`",
-	})
 	CellMisread = define(topicRecords, &Kind{
 		Name:     "cell-misread",
 		Severity: Warning,
@@ -56,24 +50,11 @@ var (
 		Meaning:  "The program that wrote a workbook has left its formulas to Excel, so tasks get 0.",
 		Remedy:   "open the workbook in Excel or LibreOffice, and save it",
 	})
-	ColumnTypeLost = define(topicRecords, &Kind{
-		Name:     "column-type-lost",
-		Severity: Warning,
-		Meaning:  "Tasks get the durations, periods or decimals of a Parquet file as plain numbers or as text.",
-		Remedy:   "store the column as a number or as text",
-	})
 	SamplesMisread = define(topicRecords, &Kind{
 		Name:     "samples-misread",
 		Severity: Warning,
 		Meaning:  "The members of a WebDataset shard do not make the samples that were probably meant.",
 		Remedy:   "pack the shard again",
-	})
-	PartitionNotPassed = define(topicRecords, &Kind{
-		Name:           "partition-not-passed",
-		Severity:       Warning,
-		Meaning:        "Tasks do not get a value that is only in the names of a table's directories.",
-		Remedy:         "if tasks need it, write `partitions: true`; if not, `partitions: false`",
-		FunctionRemedy: `if tasks need it, give the source as {"over": FOLDER, "partitions": True}; if not, with False`,
 	})
 	KeyNotUnique = define(topicRecords, &Kind{
 		Name:     "key-not-unique",

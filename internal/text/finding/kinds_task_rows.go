@@ -2,6 +2,10 @@
 
 package finding
 
+// RecordsFailed is no warning, and no row of the table. It has the reason of a task whose records have failed, with the values
+// of RecordsSkipped, which the coordinator's state decides by.
+var RecordsFailed = &Kind{Name: "records-failed", Severity: Warning}
+
 // The kinds about what the tasks of a map make of their records.
 var (
 	// RecordsSkipped has the values count and error. Its subject and error are those of the first record.
@@ -9,20 +13,6 @@ var (
 		Name:     "records-skipped",
 		Severity: Warning,
 		Meaning:  "Records have failed, and `onError: skip` has left them out. `volley results` has their errors, and the next run tries them again.",
-	})
-	// RecordsFailed has the values of RecordsSkipped.
-	RecordsFailed = define(topicRecords, &Kind{
-		Name:     "records-failed",
-		Severity: Warning,
-		Meaning:  "A task has failed because some of its records have. `volley results` has their errors.",
-	})
-	RecordsWithoutRow = define(topicRecords, &Kind{
-		Name:          "records-without-row",
-		Severity:      Warning,
-		Default:       Fail,
-		Meaning:       "A program has succeeded without a row for some of its records, which count as done.",
-		Remedy:        "with `onError` in the job file they would fail",
-		CommandRemedy: "with `--set onError=skip` they would count as failed",
 	})
 	RowsNotMatched = define(topicRecords, &Kind{
 		Name:      "rows-not-matched",
@@ -36,23 +26,7 @@ var (
 		Name:     "row-left-out",
 		Severity: Warning,
 		Default:  Fail,
-		Meaning:  "A line is no valid row, a later row replaces it, or a record that it adds is too large.",
-	})
-	RowsMatchedByGuess = define(topicRecords, &Kind{
-		Name:      "rows-matched-by-guess",
-		Severity:  Warning,
-		Meaning:   "Rows were matched with records by their order, or by a field that may mean something else.",
-		Remedy:    "repeat a field of the record, such as its id, in each row, and more fields if records share it",
-		Separator: ": ",
-	})
-	RowsMaybeShifted = define(topicRecords, &Kind{
-		Name:         "rows-maybe-shifted",
-		Severity:     Warning,
-		Default:      Fail,
-		Meaning:      "A program was interrupted before the order of its rows could be checked, so rows may be on the wrong records.",
-		Remedy:       "run the job with --fresh",
-		PythonRemedy: "run the job with fresh=True",
-		Separator:    ": ",
+		Meaning:  "A record has several rows, or adds a record that is too large. If you allow that, the last row counts and the large record is left out.",
 	})
 	RowsNotFlushed = define(topicRecords, &Kind{
 		Name:     "rows-not-flushed",
