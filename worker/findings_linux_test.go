@@ -8,7 +8,6 @@ import (
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/finding/findingtest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/worker/runner"
 )
 
 // The reasons in this file are those of 0.5.0, which retry rules match.
@@ -29,7 +28,6 @@ func TestFindingsOfASupervisedTask(t *testing.T) {
 		kind   *finding.Kind
 		reason string
 	}{
-		{`sleep 1000 &`, finding.ProcessesLeftRunning, runner.ReasonLeftRunning},
 		{`echo 1 > results.json`, finding.ResultsNotRead, `results.json: not a JSON object but a single value: give it a name, as in {"loss": 0.25}`},
 		{`echo '{"y": []}' > results.json`, finding.MetricNotNumber, `metric "y" is a list, not a number`},
 	} {

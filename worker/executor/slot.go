@@ -672,6 +672,8 @@ func (s *Slot) buildCommand(c *execution) error {
 		Owner:      describeOwner(s, c, s.spec.Owner.Given[:0]),
 	}
 	s.spec.SpareLoaders = t.Spec.GetSpareLoaders() && t.Spec.GetBatchScript() == nil // its step passes signals on as Slurm does
+	// Slurm and AWS Batch end a job with its first process.
+	s.spec.AwaitBackground = t.Spec.GetBatchScript() == nil && p.stopSignal == 0
 	if p.inImage {
 		if t.Image == nil { // rather than run it on the node's files
 			return errors.New("this worker does not hold the image of the job")

@@ -61,6 +61,14 @@
 // has one, and on Linux as an orphan: see [KeepFirstThread]. Without both it survives
 // the task, and what it writes to the task's output is not kept.
 //
+// # Work in the background
+//
+// With Spec.AwaitBackground, a task whose first process has succeeded goes on while its orphans are at work: while they run or
+// write (activity in background_linux.go). Idle ones are ended, soon if they are servers or the helpers of a program, and after
+// five seconds if a script has started them with `&`. If that was the script's last command, only servers are ended. The
+// task fails with such a process, unless its scripts wait for or kill processes themselves. The timeout and Task.Stop apply
+// meanwhile. This needs Linux and [KeepFirstThread], and costs a task without orphans one system call.
+//
 // # Standbys
 //
 // A program that is slow to start can fork a copy of itself before it does anything that is particular to its task.

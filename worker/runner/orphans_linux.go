@@ -35,6 +35,8 @@ type orphans struct {
 	offers map[string]int
 	// spared are the PIDs of standbys, and of tasks that were one. Their slots reap them.
 	spared map[int]bool
+	// held has the orphans whose status a task is going to read, so that no sweep may reap them.
+	held map[*Task][]int
 	// sweep is held while orphans are being killed.
 	sweep sync.Mutex
 }
@@ -58,7 +60,7 @@ func adoptOrphans() *orphans {
 		_ = f.Close() // only read
 		return nil
 	}
-	return &orphans{children: f, tasks: make(map[*Task]int), offers: make(map[string]int), spared: make(map[int]bool)}
+	return &orphans{children: f, tasks: make(map[*Task]int), offers: make(map[string]int), spared: make(map[int]bool), held: make(map[*Task][]int)}
 }
 
 func (o *orphans) close() {
@@ -85,6 +87,7 @@ func (o *orphans) end(t *Task) bool {
 	o.mu.Lock()
 	delete(o.tasks, t)
 	delete(o.spared, t.pid)
+	delete(o.held, t)
 	o.mu.Unlock()
 	if len(o.list()) == 0 {
 		return true
@@ -93,6 +96,28 @@ func (o *orphans) end(t *Task) bool {
 	gone := make(chan bool)
 	go func() { gone <- o.endOwnerless() }()
 	return <-gone
+}
+
+// hold keeps sweeps away from orphans until the end of the task.
+func (o *orphans) hold(t *Task, pids []int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.held[t] = pids
+}
+
+// isHeld is also true for the group of a task whose first process has exited, and that has yet to call hold.
+func (o *orphans) isHeld(pid int) bool {
+	group, err := syscall.Getpgid(pid)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for t, taskPID := range o.tasks {
+		pids, hasChosen := o.held[t]
+		mayChoose := !hasChosen && err == nil && group == taskPID
+		if slices.Contains(pids, pid) || (mayChoose && readProcessState(taskPID).hasEnded) {
+			return true
+		}
+	}
+	return false
 }
 
 // retryEnd kills orphans whose owner was ambiguous before, and reaps those that have exited.
@@ -206,6 +231,9 @@ func (o *orphans) endOwnerless() bool {
 		left := false
 		var owners []processInfo
 		for _, pid := range o.list() {
+			if o.isHeld(pid) {
+				continue
+			}
 			var ws syscall.WaitStatus
 			if got, err := syscall.Wait4(pid, &ws, syscall.WNOHANG, nil); err != nil || got == pid {
 				delete(killed, pid)

@@ -201,12 +201,34 @@ func (p *pipes) copyFor(duration time.Duration) {
 	}
 }
 
+// copyAvailable copies output until there is none for the moment, or for a bounded time.
+func (p *pipes) copyAvailable() {
+	if p == nil {
+		return
+	}
+	closeFD(&p.pidFD)
+	for end := time.Now().Add(lingerQuiet); time.Now().Before(end); p.wait(true, nextGather) {
+		out, _ := p.copyOnce(0)
+		errs, _ := p.copyOnce(1)
+		if out+errs == 0 {
+			return
+		}
+	}
+}
+
+// addNote adds a line to the task's standard error.
+func (p *pipes) addNote(line string) {
+	if p != nil && p.streams[1].file.fd >= 0 {
+		p.streams[1].file.write([]byte(line))
+	}
+}
+
 // copyLateOutput copies what other processes of the task write after its first one has ended. It does
-// not wait long for one that is silent, and reports whether any still has the output open.
-func (p *pipes) copyLateOutput() (stillOpen bool) {
+// not wait long for one that is silent.
+func (p *pipes) copyLateOutput() {
 	closeFD(&p.pidFD)
 	if p.isFinished() {
-		return false
+		return
 	}
 	// One read empties the pipe of a short task. A second would close it, and the next task would need a new one.
 	for i := range p.streams {
@@ -215,7 +237,7 @@ func (p *pipes) copyLateOutput() (stillOpen bool) {
 		}
 	}
 	if p.isFinished() {
-		return false
+		return
 	}
 	for left := lingerMax; ; {
 		for i := range p.streams {
@@ -224,13 +246,13 @@ func (p *pipes) copyLateOutput() (stillOpen bool) {
 			}
 		}
 		if !p.isOpen() || left <= 0 {
-			return p.isOpen()
+			return
 		}
 		began := time.Now()
 		p.wait(true, min(lingerQuiet, left))
 		took := time.Since(began)
 		if left -= took; took >= lingerQuiet {
-			return !p.isFinished()
+			return
 		}
 	}
 }

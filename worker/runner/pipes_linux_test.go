@@ -68,7 +68,7 @@ func TestPipes(t *testing.T) {
 			for range 2 {
 				select {
 				case res := <-done:
-					if left := name == "leaves something"; res.ExitCode != 0 || res.Duration > 15*time.Second || left != (res.Reason == ReasonLeftRunning) {
+					if res.ExitCode != 0 || res.Duration > 15*time.Second || res.Reason != "" {
 						t.Errorf("%+v", res)
 					}
 				case <-time.After(3 * time.Minute):

@@ -27,6 +27,7 @@ type Slot struct {
 	cpu    cpuHold
 	// env is the environment of the current task, for programs beside it.
 	env      []string
+	args     []string // of the current task, if it has Spec.AwaitBackground
 	threadID int
 	// standby is what the current or last task may leave for the next; nil: nothing.
 	standby *standby
@@ -171,6 +172,10 @@ func (s *Slot) start(spec *Spec, sharer Sharer) (*Task, error) {
 	s.env = append(s.env[:0], s.attr.Env...)
 	t.env = s.env
 	t.dir = s.attr.Dir
+	if spec.AwaitBackground && spec.NamedPipes == "" {
+		s.args = append(s.args[:0], spec.Args...)
+		t.command = s.args
+	}
 	if sharer == nil && t.pipes != nil {
 		t.thread.id = s.threadID
 	}

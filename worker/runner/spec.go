@@ -26,10 +26,6 @@ const (
 // "OutOfMemoryError*" match it too.
 const ReasonNodeOutOfMemory = ReasonOutOfMemory + "; the node had none left, the task was within its own limit"
 
-// ReasonLeftRunning is the remark on a task that has succeeded while another of its processes still
-// had its output open. What that one was writing is incomplete.
-const ReasonLeftRunning = "processes that it left running were killed; if they had work to finish, end the script with `wait`"
-
 // Limits bounds what a task may use. Zero: not limited.
 type Limits struct {
 	// CPUMilli is CPU time per time, in thousandths of a CPU.
@@ -90,6 +86,8 @@ type Spec struct {
 	StopSignal syscall.Signal
 	// SpareLoaders keeps SIGTERM from a program's data loaders and readers until it has ended: see proctree.StopPlan.
 	SpareLoaders bool
+	// AwaitBackground lets the work that a successful first process leaves behind finish: see the package comment.
+	AwaitBackground bool
 	// Host announces Runner.RunBeside for this task. It then gets a cgroup, if any is available, even
 	// without limits.
 	Host bool

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -38,6 +39,9 @@ type Task struct {
 	stopSignal syscall.Signal
 	user       *syscall.Credential // nil: the worker's
 
+	// command is Spec.Args, if the task has Spec.AwaitBackground.
+	command []string
+
 	// isSparing is set while terminateSparingLoaders runs.
 	spareLoaders bool
 	isSparing    atomic.Bool
@@ -67,6 +71,20 @@ type Task struct {
 	// The outcome and reason of the first stop, which determine the Result.
 	stopOutcome volleyv1.Outcome
 	stopReason  string
+}
+
+// backgroundFailure is how a process has ended that a task's script left in the background. The zero value is no failure.
+type backgroundFailure struct {
+	program string
+	status  syscall.WaitStatus
+}
+
+// exitCodeOf returns the status as a shell gives it.
+func exitCodeOf(ws syscall.WaitStatus) int {
+	if ws.Signaled() {
+		return 128 + int(ws.Signal())
+	}
+	return ws.ExitStatus()
 }
 
 // PID is the process id, and the process group id, of the task.
@@ -238,6 +256,7 @@ func (t *Task) Wait() Result {
 func (t *Task) wait() Result {
 	err := t.copyOutputUntilExit()
 	t.thread.isDone.Store(true)
+	background := awaitBackground(t)
 	killed := t.awaitGroup()
 	ended := time.Now()
 	if t.slot != nil {
@@ -255,7 +274,9 @@ func (t *Task) wait() Result {
 	}
 	outcome, reason, sampled, sentKill := t.stopOutcome, t.stopReason, t.sampledPeak, t.killed
 	t.mu.Unlock()
-	leftRunning := t.pipes != nil && outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && t.pipes.copyLateOutput()
+	if t.pipes != nil && outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED {
+		t.pipes.copyLateOutput()
+	}
 	var ws syscall.WaitStatus
 	var ru syscall.Rusage
 	var remark string
@@ -293,15 +314,17 @@ func (t *Task) wait() Result {
 	if res.PeakMemoryBytes = max(peakMemory(&ru), sampled); res.PeakMemoryBytes == 0 {
 		res.PeakMemoryBytes = group.peak
 	}
+	if ws == 0 && background.status != 0 {
+		ws = background.status
+		res.Reason = strings.TrimSuffix(background.program+" has failed in the background; "+res.Reason, "; ")
+	}
+	res.ExitCode = exitCodeOf(ws)
 	switch {
 	case killed:
 		res.Signal = syscall.SIGKILL
 		res.ExitCode = 128 + int(syscall.SIGKILL)
 	case ws.Signaled():
 		res.Signal = ws.Signal()
-		res.ExitCode = 128 + int(ws.Signal())
-	default:
-		res.ExitCode = ws.ExitStatus()
 	}
 	switch {
 	case outcome != volleyv1.Outcome_OUTCOME_UNSPECIFIED:
@@ -314,8 +337,6 @@ func (t *Task) wait() Result {
 		res.Outcome, res.Reason = volleyv1.Outcome_OUTCOME_OUT_OF_MEMORY, ReasonNodeOutOfMemory
 	case res.ExitCode != 0:
 		res.Outcome = volleyv1.Outcome_OUTCOME_FAILED
-	case leftRunning && res.Reason == "":
-		res.addRemark(finding.ProcessesLeftRunning.New("", "processes that it left running were killed"))
 	}
 	if remark != "" && res.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED {
 		res.addRemark(finding.WrittenFilesDiscarded.NewWithRemedy("image", remark, ""))

@@ -59,6 +59,7 @@ func (s *Spawn) toProto(m *supervisorv1.Spawn) {
 	m.SharedSandbox, m.SandboxSharers = p.Sharing.Name, uint32(p.Sharing.Tasks)
 	m.Container, m.StopSignal = containerToProto(p.Container), uint32(p.StopSignal)
 	m.SpareLoaders = p.SpareLoaders
+	m.AwaitBackground = p.AwaitBackground
 	packArgsAndEnv(m, p.Args, p.Env)
 }
 
@@ -78,6 +79,7 @@ func (s *Spawn) fromProto(m *supervisorv1.Spawn) error {
 			Sharing:   runner.Sharing{Name: m.GetSharedSandbox(), Tasks: int(m.GetSandboxSharers())},
 			Container: containerFromProto(m.GetContainer()), StopSignal: syscall.Signal(m.GetStopSignal()), NamedPipes: m.GetNamedPipes(),
 			StandbyKey: m.GetStandbyKey(), SpareLoaders: m.GetSpareLoaders(), Owner: ownerFromProto(m.GetOwner()),
+			AwaitBackground: m.GetAwaitBackground(),
 		},
 	}
 	return nil

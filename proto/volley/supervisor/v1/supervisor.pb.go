@@ -327,6 +327,8 @@ type Spawn struct {
 	StopSignal uint32 `protobuf:"varint,25,opt,name=stop_signal,json=stopSignal" json:"stop_signal,omitempty"`
 	// See runner.Spec.SpareLoaders. An older supervisor ignores it.
 	SpareLoaders bool `protobuf:"varint,392,opt,name=spare_loaders,json=spareLoaders" json:"spare_loaders,omitempty"`
+	// See runner.Spec.AwaitBackground. An older supervisor ignores it.
+	AwaitBackground bool `protobuf:"varint,393,opt,name=await_background,json=awaitBackground" json:"await_background,omitempty"`
 	// Unset: the agent is older, and expects that tasks see the files of all jobs.
 	Owner         *Owner `protobuf:"bytes,6900,opt,name=owner" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -555,6 +557,13 @@ func (x *Spawn) GetStopSignal() uint32 {
 func (x *Spawn) GetSpareLoaders() bool {
 	if x != nil {
 		return x.SpareLoaders
+	}
+	return false
+}
+
+func (x *Spawn) GetAwaitBackground() bool {
+	if x != nil {
+		return x.AwaitBackground
 	}
 	return false
 }
@@ -2101,7 +2110,7 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x04exit\x18\x05 \x01(\v2\x1a.volley.supervisor.v1.ExitR\x04exit\x12\x10\n" +
 	"\x03pid\x18\x06 \x01(\rR\x03pid\x12'\n" +
 	"\x0fpermits_renewed\x18\a \x01(\x03R\x0epermitsRenewed\x12'\n" +
-	"\x0fstarted_unix_ms\x18\x92\t \x01(\x03R\rstartedUnixMs\"\x85\b\n" +
+	"\x0fstarted_unix_ms\x18\x92\t \x01(\x03R\rstartedUnixMs\"\xb1\b\n" +
 	"\x05Spawn\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x128\n" +
 	"\x06record\x18\x02 \x01(\v2 .volley.supervisor.v1.TaskRecordR\x06record\x12\x16\n" +
@@ -2139,7 +2148,8 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"standbyKey\x12\x1f\n" +
 	"\vstop_signal\x18\x19 \x01(\rR\n" +
 	"stopSignal\x12$\n" +
-	"\rspare_loaders\x18\x88\x03 \x01(\bR\fspareLoaders\x122\n" +
+	"\rspare_loaders\x18\x88\x03 \x01(\bR\fspareLoaders\x12*\n" +
+	"\x10await_background\x18\x89\x03 \x01(\bR\x0fawaitBackground\x122\n" +
 	"\x05owner\x18\xf45 \x01(\v2\x1b.volley.supervisor.v1.OwnerR\x05owner\"\x87\x01\n" +
 	"\x05Owner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x127\n" +
