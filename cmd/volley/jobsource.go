@@ -68,14 +68,17 @@ func (j *jobSource) applyKeyFlags() error {
 		return j.batchScript.completeSource(j)
 	}
 	hasLineFlags := j.detach || j.keys != oneline.Flags{}
-	if hasLineFlags && j.Line == nil && j.DefinitionName == "" {
+	// The entrypoint of an image may want a text as its one argument.
+	isQuotedLine := len(j.Command) == 1 && j.Image == "" && jobfile.IsShellLine(j.Command[0])
+	mayBeWrapped := j.Line == nil && j.DefinitionName == ""
+	if mayBeWrapped && (hasLineFlags || isQuotedLine) {
 		j.Command = oneline.WrapForShell(j.Command, j.Options.Options)
 	}
 	command := j.Command
 	if j.DefinitionName != "" {
 		command = nil
 	}
-	if j.detach {
+	if j.detach || isQuotedLine {
 		oneline.AdoptCommand(&j.Options.Options, command)
 	}
 	if err := j.keys.CompleteOptions(&j.Options.Options, command); err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/internal/job/resumeargs"
 	"github.com/volley-batch/volley/internal/sys/filerights"
 	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/shellscript"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/multinode"
@@ -211,6 +212,9 @@ func (b *commandBuilder) expandCommand(c *execution) error {
 		if err != nil {
 			return fmt.Errorf("run: %w", err)
 		}
+		if p.script.File() == nil {
+			line = shellscript.WithChecks(line)
+		}
 		if p.script.IsTooLongForArgument(line) {
 			c.hasShellFile = true
 			line, err = filerights.Get(c.rights, func() (string, error) { return script.WriteShellFile(c.sharedScript(), line) })
@@ -229,6 +233,7 @@ func (b *commandBuilder) expandCommand(c *execution) error {
 		if len(b.args) == 0 {
 			return errors.New("command: it has no words with these parameters")
 		}
+		script.CheckShellLine(b.args[len(p.entrypoint):], c.task.Spec.GetCommand())
 	}
 	if p.shell == nil || p.script.File() != nil {
 		b.args = append(b.args, c.resumeArgs...)

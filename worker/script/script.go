@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/sys/filerights"
+	"github.com/volley-batch/volley/internal/text/shellscript"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/stage"
@@ -39,8 +40,10 @@ type Script struct {
 	parsed  sharding.Script
 	shell   string // runs a text without `#!`
 	hasName bool
-	file    *volleyv1.Input
-	path    string
+	// needsBash is set for a text without `#!` that sh may not understand.
+	needsBash bool
+	file      *volleyv1.Input
+	path      string
 }
 
 // New parses the job's text. If the interpreter reads it from a file, New puts that into the store, and
@@ -54,6 +57,7 @@ func New(ctx context.Context, spec *volleyv1.JobSpec, store *stage.Store) (Scrip
 	s := Script{parsed: parsed, shell: shellFor(spec)}
 	if parsed.Shell {
 		s.hasName = readsOwnName.MatchString(run)
+		s.needsBash = len(parsed.Interpreter) == 0 && shellscript.NeedsBash(run)
 		return s, nil
 	}
 	digest := sha256.Sum256([]byte(run))
@@ -122,6 +126,8 @@ func writeNewFile(path string, text []byte) error {
 // with the task's values; another interpreter gets path.
 func (s *Script) AppendArgs(args []string, line, path, dir string) []string {
 	switch {
+	case s.needsBash:
+		args = append(args, Shell, "-c", shellscript.BashLauncher, line)
 	case len(s.parsed.Interpreter) == 0:
 		args = append(args, Shell, "-c", line)
 	case s.parsed.Shell:
@@ -133,6 +139,22 @@ func (s *Script) AppendArgs(args []string, line, path, dir string) []string {
 		args = append(args, filepath.Join(dir, shellName))
 	}
 	return args
+}
+
+// CheckShellLine completes args, the words of a task, if its command is `sh -c LINE`. A list of commands has no script to
+// which the loader could add `set -e`, so that is done here, for each line.
+func CheckShellLine(args, command []string) {
+	isShellLine := len(args) == 3 && len(command) == 3 && command[1] == "-c"
+	if !isShellLine || (command[0] != "sh" && command[0] != "bash") {
+		return
+	}
+	checked := shellscript.WithChecks(args[2])
+	if command[2] == "{line}" {
+		checked = shellscript.Strict(args[2])
+	}
+	if len(checked) <= maxArgument {
+		args[2] = checked
+	}
 }
 
 // Program is the file that is executed.

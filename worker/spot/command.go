@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/sys/clock"
+	"github.com/volley-batch/volley/internal/text/shellscript"
 )
 
 const (
@@ -79,7 +80,7 @@ func (s *commandSource) runOnce(ctx context.Context, handleLine func(string)) (s
 
 	out := lineWriter{line: handleLine}
 	errs := lineWriter{line: func(l string) { stderr = l }}
-	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", s.line)
+	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", shellscript.Strict(s.line))
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	cmd.SysProcAttr = newSysProcAttr()
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/shellscript"
 )
 
 // Flags are those that stand for one key of a job, as typed. Empty: not given.
@@ -49,12 +50,18 @@ func WrapForShell(words []string, o jobfile.Options) []string {
 	case len(words) == 0:
 		return words
 	case len(words) == 1 && jobfile.IsShellLine(words[0]) && !hasValues:
-		return []string{chooseShell(o.Image != ""), "-c", words[0]}
+		line := words[0]
+		if !turnsErrexitOff(o) {
+			line = shellscript.WithErrexit(line)
+		}
+		return []string{chooseShell(o.Image != ""), "-c", line}
 	case len(words) > 1 && assignmentRE.MatchString(words[0]):
 		return slices.Concat([]string{"env"}, words)
 	}
 	return wrapShellFunction(words)
 }
+
+func turnsErrexitOff(o jobfile.Options) bool { return slices.Contains(o.Set, "errexit=false") }
 
 // AdoptCommand makes the command of `volley run` a Line, which is named after its script.
 func AdoptCommand(o *jobfile.Options, words []string) {

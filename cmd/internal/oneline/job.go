@@ -41,10 +41,7 @@ func (j *Job) CompleteOptions(o *jobfile.Options) (words []string) {
 	o.Line.HasTemporaryRecords = j.recordsPath != ""
 	o.Env = j.command.env
 	o.PrependSettings(j.settings...)
-	if j.command.shebang != "" {
-		o.Line.Shebang = j.command.shebang
-		o.PrependSettings(jobfile.Setting{Key: "errexit", Value: "false"}) // as when the line is typed into a shell
-	}
+	o.Line.Shebang = j.command.shebang
 	return j.command.words
 }
 

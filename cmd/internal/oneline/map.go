@@ -54,6 +54,9 @@ func NewMap(ctx context.Context, m Map, o jobfile.Options) (*Job, error) {
 	}
 	shell := chooseShell(o.Image != "")
 	j := newJob(command{words: []string{shell, "-c", "{line}"}}, o.Env)
+	if turnsErrexitOff(o) { // the worker adds `set -e` only to the lines of that very command
+		j.command.words = []string{shell, "+e", "-c", "{line}"}
+	}
 	j.line.Program = "commands"
 	if len(m.Command) > 0 {
 		j = newJob(parseCommand(m.Command, shell), o.Env)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/job/jobfile"
+	"github.com/volley-batch/volley/internal/text/shellscript"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -71,7 +72,7 @@ func spellCommand(spec *volleyv1.JobSpec, point sharding.Point, ofTask map[strin
 		}
 		script, err := template.AppendPoint(nil, point, lookup)
 		_, afterShebang, _ := strings.Cut(string(script), "\n")
-		return afterShebang, err
+		return strings.TrimPrefix(shellscript.WithoutChecksMark(afterShebang), shellscript.Errexit), err
 	}
 	var words []string
 	for _, word := range spec.GetCommand() {

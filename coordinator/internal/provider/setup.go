@@ -8,6 +8,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/job/nodefacts"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/shellscript"
 )
 
 // setupScript takes the setup with the lines before and after it, and the names that it exports literally. These, and search paths, are passed on
@@ -57,5 +58,7 @@ func wrapSetup(before, setup, after string) string {
 			names.WriteString(" " + m[1])
 		}
 	}
-	return fmt.Sprintf(setupScript+"export %s=%s\n", before, setup, after, names.String(), nodefacts.SetupVariable, nodefacts.SetupDigest(setup))
+	// It gets the checks of a script that has chosen `set -e`, without that.
+	checked := strings.Replace(shellscript.Strict(shellscript.Errexit+setup), shellscript.Errexit, "", 1)
+	return fmt.Sprintf(setupScript+"export %s=%s\n", before, checked, after, names.String(), nodefacts.SetupVariable, nodefacts.SetupDigest(setup))
 }

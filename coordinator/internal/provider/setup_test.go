@@ -45,6 +45,8 @@ func TestFailedSetupStartsNoWorker(t *testing.T) {
 		{"sh", "no-conda activate ml", true},
 		{"bash", ". ./missing\nexport A=1", true},
 		{"bash", "false && true", true},
+		{"sh", "cat missing | sh", true},
+		{"bash", "cat missing | sh\nexport A=1", true},
 		{"bash", "false || true", false},
 		{"bash", "module() { false; true; }; module", false},
 		{"bash", "echo 'false; true' >profile; . ./profile", false},

@@ -5,13 +5,14 @@ package jobfile
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/job/shellenv"
-	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/secretvar"
+	"github.com/volley-batch/volley/internal/text/shellscript"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -23,7 +24,7 @@ import (
 func FailureHint(spec *volleyv1.JobSpec, output string, unpassed func(name string) bool) string {
 	hint := cmp.Or(bashismHint(spec, output), gpuNumberHint(spec, output), missingMountHint(spec, output), missingInputHint(spec, output),
 		missingImageFileHint(spec, output), EntrypointHint(spec, output), missingVariableHint(spec, output, unpassed), fileOfOtherStepHint(spec, output),
-		missingRepositoryHint(spec, output))
+		missingRepositoryHint(spec, output), errexitHint(spec, output))
 	ofRank := fileOfOtherRankHint(spec, output)
 	if hint != "" && ofRank != "" { // a run by hand may have left the file beside the job file
 		return hint + "; or else " + ofRank
@@ -66,7 +67,26 @@ func bashismHint(spec *volleyv1.JobSpec, output string) string {
 	if script := m[1]; spec.GetRun() == "" || strings.HasSuffix(script, ".sh") && !strings.HasPrefix(script, "/") {
 		return what + ", but /bin/sh ran it: begin the script with `#!/bin/bash`, and start it with `bash` in place of `sh`"
 	}
-	return what + ", but /bin/sh ran it: " + finding.ScriptNeedsBash.Remedy
+	return what + ", but /bin/sh ran it: write `#!/bin/bash` as the first line of `run`"
+}
+
+var (
+	failedStageRE = lazyregexp.New(`(?m)^` + regexp.QuoteMeta(shellscript.NotePrefix) + `(.* before a pipe)$`)
+	// explainsItselfRE matches a script that ends on purpose, and output that has an error.
+	explainsItselfRE = lazyregexp.New(`(?i)\bexit\b|\bkill|error|exception|fail|fatal|not found|no such|denied|cannot|can't|usage|panic`)
+)
+
+// errexitHint is for a script that may have gone on in the user's shell.
+func errexitHint(spec *volleyv1.JobSpec, output string) string {
+	const remedy = " where a failure is expected, or set `errexit: false`"
+	if m := failedStageRE.FindStringSubmatch(output); m != nil {
+		return m[1] + ": write `{ COMMAND || true; }`" + remedy
+	}
+	script := spec.GetRun() + strings.Join(spec.GetCommand(), " ")
+	if strings.Contains(script, shellscript.Errexit) && !explainsItselfRE.MatchString(script+output) {
+		return "the script stops at the first command that fails: write `COMMAND || true`" + remedy
+	}
+	return ""
 }
 
 // gpuNumberHint recognizes a Python program that reads CUDA_VISIBLE_DEVICES as numbers, by the

@@ -44,7 +44,7 @@ var jobFields = []field[jobSpec]{
 		doc: "Has no effect, since all jobs have the same defaults.",
 	},
 	{
-		key: "errexit", typ: "true | false", def: "true", doc: "A shell script in `run` stops at a command that fails, as after `set -e`.", example: "errexit: false",
+		key: "errexit", typ: "true | false", def: "true", doc: "A shell script in `run` stops at a command that fails, also before a pipe.", example: "errexit: false",
 		read: func(d *decoder, n *node, path string, _ jobSpec) { d.boolean(n, path) }, // for applyErrexit
 	},
 	{

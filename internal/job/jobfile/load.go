@@ -179,21 +179,19 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 		sbatchOptions, sbatchMachines = onSlurm.completeSpec(ctx, inputs)
 	}
 	scriptPool := planScriptOnSlurm(ctx, l)
+	checkLineEnds(l.report, spec, root, base)
 	if l.report.failed() {
 		return nil, l.report.error()
 	}
 	if l.o.Script == nil {
 		addSlurmVariables(l.report, spec, base, inputs)
 	}
-	if l.o.Script == nil && l.o.singleCommand {
-		nameNewFormOfScript(l.report, spec, base)
-	}
 	spec.HasFormats = sharding.HasFormats(spec)
 	spec.HasExtendedNames = hasExtendedNames(spec, l.report.late)
 	checkGrow(ctx, l.report, spec, l.data, root)
 	warnOfWholeShards(l.report, spec, root)
 	warnOfSharedOutput(ctx, l, base)
-	warnOfPitfalls(l.report, spec, l.size, root, inputs)
+	warnOfPitfalls(l.report, spec, root)
 	texts := readProgramTexts(cachedFiles{l.o.Cache}, spec, inputs)
 	spec.NeedsMetricFiles = needsMetricFiles(spec, texts, inputs)
 	warnOfDroppedFalse(l.report, spec, root, texts)

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	mpirunRE = lazyregexp.New(`(?m)^[^#\n]*\b(mpirun|mpiexec)(\s|$)`)
+	mpirunRE = lazyregexp.New(`(?m)^(?:[^#\n]*[;&|(])?\s*(?:(?:then|do|exec|time|\w+=\S*|\S*sh -c) +)*(?:[^\s#]*/)?(mpirun|mpiexec)\s+(?:[^-\s]|-[^-\s]|--[^v\s])`)
 	// ownRankRE finds a script that looks at its rank, and so may call mpirun in one only.
 	ownRankRE = lazyregexp.New(`\$\{?((VOLLEY_)?(LOCAL_)?RANK|VOLLEY_INDEX|SLURM_(PROC|LOCAL)ID)\b|\{index\}`)
 

@@ -17,6 +17,7 @@ func TestMultiNodePitfalls(t *testing.T) {
 		"multiNode: {nodes: 2, ranksPerNode: 2, groups: [{nodes: '0', run: mpirun a}, {nodes: '1', hostOnly: true}]}": twice,
 		two + "run: if [ $LOCAL_RANK = 0 ]; then mpirun a; fi":                                                        "",
 		two + "run: 'true # no mpirun here'":                                                                          "",
+		two + "run: which mpirun; mpirun --version":                                                                   "",
 		"multiNode: {nodes: 2}\nrun: mpirun a":                                                                        "",
 		two + "run: env\nenv: {MASTER_PORT: 29517}":                                                                   "MASTER_PORT has no effect",
 		two + "run: env\npassEnv: [MASTER_ADDR]":                                                                      "MASTER_ADDR has no effect",

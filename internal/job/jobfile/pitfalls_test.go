@@ -3,6 +3,7 @@
 package jobfile
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -10,47 +11,22 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-func TestWarnOfBashisms(t *testing.T) {
+func TestScriptWithWindowsLineEndsIsRefused(t *testing.T) {
 	t.Parallel()
-	for run, want := range map[string]string{
-		"source env.sh":                     "`source` needs bash",
-		"if [[ -f a ]]; then echo {x}; fi":  "`[[` needs bash",
-		"#!/bin/bash\nsource env.sh":        "",
-		"cp source target; echo '[[ a ]]'":  "",
-		"bash -c 'source env.sh; ./sim'":    "",
-		". ./env.sh; tr -d '[[:space:]]' <": "",
+	for job, isRefused := range map[string]bool{
+		"command: [bash, w.sh]": true, "run: date; bash tool": true, "run: . ./w.sh": true,
+		"run: cat w.sh": false, "run: date\ninputs: [w.sh]": false, "run: dos2unix w.sh; sh w.sh": false, "run: python3 quiet.py": false,
 	} {
-		d := &report{}
-		warnOfBashisms(d, &node{kind: kindString, src: newSource("run", run), line: 1, col: 1, text: run})
-		wantWarning(t, run, d.warnings, want)
-	}
-}
-
-func TestWarnOfPitfalls(t *testing.T) {
-	t.Parallel()
-	dir := tree(t, map[string]string{
-		"w.sh": "cd .\r\necho hi > o.txt\r\n", "tool": "#!/usr/bin/env bash\r\n", "outer.sh": ". ./w.sh\n", "a.csv": "a\r\n", "quiet.py": "print(1)\r\n",
-		"file.py":   `open("results.json", "w")`,
-		"below.py":  `open(f"out/{i}/results.json", "w")`,
-		"socket.py": `os.environ["VOLLEY_SOCKET"] # not results.json`,
-	})
-	const shared, unread = "\narray: 2\nworkdir: .", "results.json is not read"
-	for job, want := range map[string]string{
-		"command: [bash, w.sh]":       "w.sh has Windows line ends",
-		"command: [bash, tool]":       "tool has Windows line ends",
-		"run: sh outer.sh":            "w.sh has Windows line ends",
-		"run: python3 quiet.py a.csv": "",
-		"run: date\ninputs: [w.sh]":   "",
-
-		"run: python3 file.py" + shared:                                     unread,
-		"run: echo {} > results.json" + shared:                              unread,
-		"run: python3 quiet.py\nmetric: {name: loss, goal: min}" + shared:   unread,
-		"run: python3 socket.py\nmetric: {name: loss, goal: min}" + shared:  "",
-		"run: python3 below.py" + shared:                                    "",
-		"run: python3 file.py\narray: 2":                                    "",
-		"run: python3 file.py\nmetric: {name: loss, goal: min}\nworkdir: .": "",
-	} {
-		wantWarning(t, job, loadIn(t, dir, job, Options{}).Warnings, want)
+		dir := tree(t, map[string]string{
+			"job.yaml": job, "w.sh": "cd .\r\necho hi > o.txt\r\n", "tool": "#!/usr/bin/env bash\r\ndate\r\n", "quiet.py": "print(1)\r\n",
+		})
+		l, err := Load(t.Context(), filepath.Join(dir, "job.yaml"), Options{})
+		if err == nil {
+			l.Close()
+		}
+		if (err != nil) != isRefused || (isRefused && !strings.Contains(err.Error(), "has Windows line ends")) {
+			t.Errorf("%q: got the error %v", job, err)
+		}
 	}
 }
 

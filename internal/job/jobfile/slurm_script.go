@@ -8,9 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/volley-batch/volley/internal/job/batchscript"
 	"github.com/volley-batch/volley/internal/job/sbatch"
-	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -49,21 +47,6 @@ func addSlurmVariables(r *report, spec *volleyv1.JobSpec, base string, inputs []
 	}
 	if directives["--array"] != "" && spec.GetSpace() == nil && !hasVariable(spec, "SLURM_ARRAY_TASK_ID") {
 		r.unheeded = append(r.unheeded, "--array")
-	}
-}
-
-// nameNewFormOfScript tells whoever types `-- bash job.sbatch` that its directives are comments there.
-func nameNewFormOfScript(r *report, spec *volleyv1.JobSpec, base string) {
-	words := spec.GetCommand()
-	if len(words) > 1 && shellNameRE.MatchString(filepath.Base(words[0])) {
-		words = words[1:]
-	}
-	if len(words) == 0 || spec.GetSbatch() != nil {
-		return
-	}
-	if batchscript.HasDirectives(string(readPrefix(pathFrom(base, words[0]), maxScriptBytes))) {
-		r.warnings = append(r.warnings, finding.ScriptRunAsCommand.NewWithRemedy("", "after `--`, the directives of "+words[0]+" are only comments",
-			"`volley run "+sharding.ShellQuote(words[0])+"` runs it as its scheduler would"))
 	}
 }
 

@@ -90,7 +90,7 @@ func TestReview(t *testing.T) {
 		{"accelerate launch --num_machines 1 t.py", nil, false, "--num_machines=1, but"},
 		{"accelerate launch --num_machines 2 t.py", nil, false, "not both"},
 		{"accelerate launch --num_processes 4 t.py", nil, true, "for each node"},
-		{"accelerate launch t.py", func(s *spec) { s.MultiNode.ShareWorkers = true }, true, "the job's port"},
+		{"accelerate launch t.py", func(s *spec) { s.MultiNode.ShareWorkers = true }, true, ""},
 		{"accelerate launch t.py", noGPU, true, "neither a GPU nor --cpu"},
 	} {
 		s := &spec{Run: c.run, MultiNode: &volleyv1.MultiNode{Nodes: 2}, Resources: &volleyv1.Resources{Gpu: 2}}

@@ -155,9 +155,6 @@ func processesOfAccelerate(c *call, job shape) *Conflict {
 			"remove it: accelerate starts a process for each GPU",
 		}
 	}
-	if job.gpus > 1 && job.sharesWorkers {
-		return &Conflict{"waits in vain if another node on its machine has opened the job's port first", adviseOptions(c) + ", and the total of --num_processes"}
-	}
 	if job.gpus == 0 && !c.hasAny("cpu", "config_file") {
 		return &Conflict{"has neither a GPU nor --cpu, so each node may run a training of its own", "ask for GPUs in `resources`, or add --cpu; neither needs --num_machines"}
 	}

@@ -11,20 +11,18 @@ import (
 	"github.com/volley-batch/volley/internal/job/inputtree"
 	"github.com/volley-batch/volley/internal/job/shellenv"
 	"github.com/volley-batch/volley/internal/text/render"
+	"github.com/volley-batch/volley/internal/text/shellscript"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
-
-// ErrexitCommand is what the loader puts before the first command of a script for the key `errexit`.
-const ErrexitCommand = "set -e; "
 
 // WithDefaultsOf returns a copy of an earlier job that has the defaults of a new one which can change a result, and says
 // for users which of them it lacked. What still differs between the two, somebody has edited.
 func WithDefaultsOf(earlier, now *volleyv1.JobSpec) (_ *volleyv1.JobSpec, changes []string) {
 	out := inputtree.ShallowCopy(earlier)
 	out.MultiNode = proto.CloneOf(earlier.GetMultiNode())
-	if adoptErrexit(out, now) {
-		changes = append(changes, "the script stops at a failed command")
+	if change := adoptErrexit(out, now); change != "" {
+		changes = append(changes, change)
 	}
 	if names := adoptShell(out, now); len(names) > 0 {
 		changes = append(changes, "tasks get "+render.FirstNames(names)+" of your shell")
@@ -35,12 +33,20 @@ func WithDefaultsOf(earlier, now *volleyv1.JobSpec) (_ *volleyv1.JobSpec, change
 	return out, changes
 }
 
-func adoptErrexit(earlier, now *volleyv1.JobSpec) (isChanged bool) {
+// adoptErrexit returns "" if the scripts differ otherwise, or not at all.
+func adoptErrexit(earlier, now *volleyv1.JobSpec) (change string) {
 	adopt := func(was *string, is string) {
-		if is != *was && strings.Replace(is, ErrexitCommand, "", 1) == *was {
-			*was = is
-			isChanged = true
+		switch unmarked := shellscript.WithoutChecksMark(is); *was {
+		case is:
+			return
+		case unmarked:
+			change = "the script stops at a failed command before a pipe or in the background"
+		case strings.Replace(unmarked, shellscript.Errexit, "", 1):
+			change = "the script stops at a failed command"
+		default:
+			return
 		}
+		*was = is
 	}
 	adopt(&earlier.Run, now.GetRun())
 	if groups := now.GetMultiNode().GetGroups(); len(groups) == len(earlier.GetMultiNode().GetGroups()) {
@@ -48,7 +54,7 @@ func adoptErrexit(earlier, now *volleyv1.JobSpec) (isChanged bool) {
 			adopt(&group.Run, groups[i].GetRun())
 		}
 	}
-	return isChanged
+	return change
 }
 
 func adoptShell(earlier, now *volleyv1.JobSpec) (names []string) {

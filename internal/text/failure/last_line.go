@@ -49,7 +49,7 @@ var (
 	asideMarks = marks{
 		atStart: []string{
 			" ", "\t", "+ ", "++", "[W", "Traceback (", "wandb: ", "srun: ", "make: ", "make[",
-			"goroutine ", "created by ", "exit status ", "note: ", "Node.js v", "Calls: ", "Execution halted",
+			"goroutine ", "created by ", "exit status ", "note: ", "[volley] ", "Node.js v", "Calls: ", "Execution halted",
 			"Set the environment variable HYDRA_FULL_ERROR", "full_key: ", "Config search path:", "Available options in ",
 		},
 		anywhere: []string{"Warning", "WARN", "warning:", " closing signal SIG", "] Killing subprocess "},

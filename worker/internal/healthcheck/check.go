@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/shellscript"
 )
 
 const (
@@ -141,7 +142,7 @@ func runOnce(ctx context.Context, command string) string {
 	}
 	defer g.killAndReap()
 	output := text.TailBuffer{MaxBytes: 16 * maxOutputBytes} // much of it may be blank
-	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", command)
+	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", shellscript.Strict(command))
 	cmd.Stdout = &output
 	cmd.Stderr = &output
 	cmd.SysProcAttr = g.membership()

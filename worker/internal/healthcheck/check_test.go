@@ -17,11 +17,12 @@ func TestVerdicts(t *testing.T) {
 	for command, want := range map[string]string{
 		"echo a warning": "",
 		"echo no /data; echo '  see dmesg' >&2; exit 1": "its health check fails: no /data see dmesg",
-		"exit 3":                       "its health check fails: exit status 3",
-		"kill -9 $$":                   "its health check fails: signal: killed",
-		`printf '\377'; false`:         "its health check fails: \uFFFD",
-		"printf %0100000d 7; false":    "its health check fails: …" + strings.Repeat("0", maxOutputBytes-len("…7")) + "7",
-		"sleep 1000 >/dev/null 2>&1 &": "",
+		"sh -c 'exit 4'; true":                          "its health check fails: exit status 4",
+		"exit 3":                                        "its health check fails: exit status 3",
+		"kill -9 $$":                                    "its health check fails: signal: killed",
+		`printf '\377'; false`:                          "its health check fails: \uFFFD",
+		"printf %0100000d 7; false":                     "its health check fails: …" + strings.Repeat("0", maxOutputBytes-len("…7")) + "7",
+		"sleep 1000 >/dev/null 2>&1 &":                  "",
 	} {
 		if got := runOnce(t.Context(), command); got != want {
 			t.Errorf("%s: got %q, want %q", command, got, want)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/text"
+	"github.com/volley-batch/volley/internal/text/shellscript"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -39,7 +40,7 @@ func newCommandSender(c *volleyv1.CommandChannel) (sender, error) {
 
 func (s commandSender) send(ctx context.Context, m *message) error {
 	stderr := text.TailBuffer{MaxBytes: maxQuotedBytes}
-	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", s.shellLine)
+	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", shellscript.Strict(s.shellLine))
 	cmd.Env, cmd.Stdin, cmd.Stderr = commandEnvironment(m), strings.NewReader(m.body), &stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }

@@ -14,6 +14,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/internal/provider"
 	"github.com/volley-batch/volley/coordinator/internal/provider/shell"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/shellscript"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -125,7 +126,7 @@ func (p *commandProvider) Close() error { return nil }
 func (p *commandProvider) runLine(ctx context.Context, flag, line string, launch *volleyv1.Launch, stdin string) (string, error) {
 	env := append(os.Environ(), "VOLLEY_POOL_NAME="+p.Pool, "VOLLEY_POOL_TAG=volley-"+shell.Mark(p.Cluster, p.Pool),
 		"VOLLEY_LAUNCH="+launch.GetId(), fmt.Sprint("VOLLEY_MACHINES=", launch.GetMachines()))
-	out, err := shell.Run(ctx, env, strings.NewReader(stdin), "/bin/sh", "-c", line)
+	out, err := shell.Run(ctx, env, strings.NewReader(stdin), "/bin/sh", "-c", shellscript.Strict(line))
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", flag, err)
 	}
