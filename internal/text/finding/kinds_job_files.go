@@ -22,32 +22,6 @@ var (
 		Meaning:  "A `$NAME` stands where no shell reads it, or where a parameter was probably meant.",
 		Remedy:   "write the placeholder or the whole value",
 	})
-	ScriptNeedsBash = define(topicJobFiles, &Kind{
-		Name:     "script-needs-bash",
-		Severity: Warning,
-		Meaning:  "The script uses syntax of bash, but /bin/sh runs it.",
-		Remedy:   "write `#!/bin/bash` as the first line of `run`",
-	})
-	WindowsLineEnds = define(topicJobFiles, &Kind{
-		Name:     "windows-line-ends",
-		Severity: Warning,
-		Meaning:  "A shell script has CRLF line ends.",
-		Remedy:   "convert it with dos2unix, or sed -i 's/\\r$//' <quoted_path>",
-	})
-	RedirectNotKept = define(topicJobFiles, &Kind{
-		Name:     "redirect-not-kept",
-		Severity: Warning,
-		Default:  Fail,
-		Meaning:  "A scheduled script redirects into a file that is deleted with the task's folder.",
-		Remedy:   "write `workdir: .` or an absolute path, or list the file in `outputs`",
-	})
-	ResultsFileShared = define(topicJobFiles, &Kind{
-		Name:     "results-file-shared",
-		Severity: Warning,
-		Default:  Fail,
-		Meaning:  "Tasks share a workdir, so their results.json is not read.",
-		Remedy:   "each task has a file of its own for that: write to $VOLLEY_RESULTS_JSON",
-	})
 	OtherFileUsed = define(topicJobFiles, &Kind{
 		Name:     "other-file-used",
 		Severity: Warning,

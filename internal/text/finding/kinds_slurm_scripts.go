@@ -9,12 +9,6 @@ var (
 		Severity: Warning,
 		Meaning:  "A batch script asks for more CPUs or memory than this machine has. It gets all there is, and may run beyond its --time.",
 	})
-	ScriptRunAsCommand = define(topicJobFiles, &Kind{
-		Name:     "script-run-as-command",
-		Severity: Warning,
-		Meaning:  "A batch script stands after `--`, where it is a command like any other and its directives are comments.",
-		Remedy:   "`volley run SCRIPT` runs it as its scheduler would",
-	})
 	SlurmJobIDShared = define(topicJobFiles, &Kind{
 		Name:     "slurm-job-id-shared",
 		Severity: Warning,

@@ -9,13 +9,6 @@ var (
 		Severity: Critical,
 		Meaning:  "An input has changed after the submit, and a task may have read the new content. Its result is not reused.",
 	})
-	ProcessesLeftRunning = define(topicRunning, &Kind{
-		Name:           "processes-left-running",
-		Severity:       Warning,
-		Meaning:        "A task has ended while another of its processes still had its log open, and that one was killed.",
-		Remedy:         "if they had work to finish, end the script with `wait`",
-		FunctionRemedy: "if they had work to finish, wait for them before the function returns",
-	})
 	ParameterNotExported = define(topicRunning, &Kind{
 		Name:      "parameter-not-exported",
 		Severity:  Warning,
