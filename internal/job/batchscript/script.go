@@ -25,6 +25,8 @@ var (
 	// schedulers are in the order in which they win.
 	schedulers   = []string{slurm, pbs, lsf, gridEngine}
 	hereDocument = lazyregexp.New(`(?:^|[^<])<<-?\s*["'\\]?([A-Za-z_]\w*)`)
+	// oddSpaceBeforeOption matches a no-break space or the like, which a script gets when it is copied from a web page.
+	oddSpaceBeforeOption = lazyregexp.New(`(?:[^\P{Zs} ] *)+-`)
 )
 
 // Script is what the directives of a script say.
@@ -113,6 +115,7 @@ func findDirectives(script string) (directives []directive) {
 				}
 			}
 		default:
+			line = oddSpaceBeforeOption.ReplaceAllString(line, " -")
 			for group, prefix := range directiveStart.FindStringSubmatch(line) {
 				if group == 0 || prefix == "" {
 					continue
@@ -120,7 +123,7 @@ func findDirectives(script string) (directives []directive) {
 				scheduler := schedulers[group-1]
 				// Grid Engine alone reads the whole script, but a late comment does not make a script one of its own.
 				isReadOn := scheduler == gridEngine && len(directives) > 0 && !directives[len(directives)-1].isLate
-				directives = append(directives, directive{scheduler: scheduler, prefix: prefix, text: trimmed[len(prefix):], line: number, isLate: sawCommand && !isReadOn})
+				directives = append(directives, directive{scheduler: scheduler, prefix: prefix, text: strings.TrimSpace(line)[len(prefix):], line: number, isLate: sawCommand && !isReadOn})
 			}
 		}
 	}

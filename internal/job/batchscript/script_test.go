@@ -17,6 +17,7 @@ func TestReadSlurm(t *testing.T) {
 		{"several on a line", "#!/bin/sh\n\n  # note\n#SBATCH -n 2\t-t5 # --mem=1\n#SBATCH\n#SBATCH--hold", optionsOf("--ntasks=2 --time=5 --hold"), nil},
 		{"no directives", "##SBATCH -n 2\n# SBATCH -n 3\n  #SBATCH -n 4\n#SBATCHED\n#SBATCH -t 1#note\n", optionsOf("--time=1"), nil},
 		{"quotes", `#SBATCH -J "a #b" --comment='it"s' -o x\ y -e ""`, Options{"--job-name": "a #b", "--comment": `it"s`, "--output": "x y", "--error": ""}, nil},
+		{"from a web page", "#SBATCH\u00a0-n 2\u00a0 -t5\n", optionsOf("--ntasks=2 --time=5"), nil},
 		{"from Windows", "\ufeff#SBATCH -J a\r\n\r\n#SBATCH -n 2\r\n", optionsOf("--job-name=a --ntasks=2"), nil},
 		{"after a command", "#SBATCH -n 2\nset -e\n#SBATCH --bogus\n", optionsOf("--ntasks=2"), []string{"#SBATCH --bogus"}},
 		{"here-document", "#SBATCH -n 2\nsbatch <<'END'\n#SBATCH -n 3\nEND\n#SBATCH -n 4\n", optionsOf("--ntasks=2"), []string{"#SBATCH -n 4"}},
