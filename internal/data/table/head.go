@@ -179,7 +179,7 @@ func readHeader(t *textReader, o Options, delimiter byte) error {
 	if delimiter == noDelimiter && (d.Format == TSV || DetectFormat(t.in.src.Name) == TSV) {
 		delimiter = '\t'
 	}
-	syntax := func(c byte) rowSyntax { return rowSyntax{c, c == '\t' && o.Format != CSV} }
+	syntax := func(c byte) rowSyntax { return rowSyntax{c, o.Format == TSV || (c == '\t' && o.Format != CSV)} }
 	text, err := sampleText(t)
 	if err != nil {
 		return err
