@@ -44,12 +44,12 @@ func newRecordNameTable(columns, aliases []string) *paramNameTable {
 	for i, column := range columns {
 		h := &t.headers[i]
 		h.name = column
-		switch alias := aliases[i]; {
-		case strings.TrimSpace(column) == "":
+		if alias := aliases[i]; strings.TrimSpace(column) == "" {
 			h.name = alias // several columns may be without a name
-		case alias == paramName(column, i+1):
+		} else if alias == paramName(column, i+1) {
 			h.aliasIsKey = alias != column
-		case BuiltinName(column) && !ReservedName(column):
+		}
+		if BuiltinName(column) {
 			_, h.isVariable = variables.add(column)
 		}
 	}

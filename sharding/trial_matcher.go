@@ -111,12 +111,6 @@ func (m *TrialMatcher) Match(earlier Point) (_ Point, ok bool) {
 	if !m.guess(point, unknown, nil, ran, &guesses) || !m.hasSameNamedValues(earlier, point) {
 		return Point{}, false
 	}
-	for p, v := range point.values {
-		isListed := m.valuesByText[p][v.str] == v
-		if v.kind == KindFloat && !isListed && strings.ContainsAny(v.str, "eE") { // a job file's 1e-4 reaches tasks as 0.0001
-			point.values[p] = FloatValue(v.Float())
-		}
-	}
 	return point, true
 }
 

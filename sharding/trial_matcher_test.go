@@ -62,7 +62,7 @@ func TestTrialMatcher(t *testing.T) {
 		"parameter becomes constant": {[]string{"t.py {lr} {m}", "lr=0.1", "m=a"}, []string{"t.py {lr} a", "lr=0.1"}, `{"lr":0.1}`},
 		"other constant":             {[]string{"t.py {lr} {m}", "lr=0.1", "m=a"}, []string{"t.py {lr} b", "lr=0.1"}, ""},
 		"renamed":                    {[]string{"t.py {lr}", "lr=0.1"}, []string{"t.py {rate}", "rate=0.1"}, `{"rate":0.1}`},
-		"no sweep before":            {[]string{"t.py --wd=1e-4 a/b.yaml"}, []string{"t.py --wd={wd} {d}/{f}.yaml", "wd=1", "d=x", "f=y"}, `{"wd":0.0001,"d":"a","f":"b"}`},
+		"no sweep before":            {[]string{"t.py --wd=1e-4 a/b.yaml"}, []string{"t.py --wd={wd} {d}/{f}.yaml", "wd=1", "d=x", "f=y"}, `{"wd":1e-4,"d":"a","f":"b"}`},
 		"used twice":                 {[]string{"t.py a out/a"}, []string{"t.py {m} out/{m}", "m=a"}, `{"m":"a"}`},
 		"two values for one":         {[]string{"t.py a out/b"}, []string{"t.py {m} out/{m}", "m=a"}, ""},
 		"variable":                   {[]string{"t.py {x} M:=a", "x=1"}, []string{"t.py {x} M:={m}", "x=1", "m=a"}, `{"x":1,"m":"a"}`},

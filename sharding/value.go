@@ -185,11 +185,24 @@ func (v Value) AppendJSON(dst []byte) []byte {
 	case KindNone:
 		return append(dst, "null"...)
 	case KindFloat:
-		if !hasLeadingZero(v.str) {
-			return v.AppendText(dst)
+		if v.str != "" && !hasLeadingZero(v.str) {
+			return append(dst, withZeroAtPoint(v.str)...)
 		}
 	}
 	return v.appendPlain(dst) // JSON has no 007
+}
+
+// withZeroAtPoint adds the digit that JSON needs on each side of a decimal point: .5 is 0.5, and 1. is 1.0.
+func withZeroAtPoint(number string) string {
+	whole, rest, hasPoint := strings.Cut(number, ".")
+	switch {
+	case !hasPoint:
+	case whole == "" || whole == "-":
+		return whole + "0." + rest
+	case rest == "" || isLetter(rest[0]):
+		return whole + ".0" + rest
+	}
+	return number
 }
 
 // appendWritten appends v as JSON, keeping the job file's spelling.
@@ -340,7 +353,7 @@ func (v Value) isSpelled(text string) bool {
 	switch {
 	case v.kind == KindBool:
 		return strings.EqualFold(text, v.String())
-	case WrittenNumber(text) == "" && !json.Valid([]byte(text)):
+	case WrittenNumber(text) == "" && !json.Valid([]byte(withZeroAtPoint(text))):
 		return false
 	case v.kind == KindInt:
 		n, err := strconv.ParseInt(text, 10, 64)

@@ -4,7 +4,6 @@ package oneline
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -48,13 +47,11 @@ func chooseDialect(separator string, used []string) (tableDialect, error) {
 
 // addSettings makes the job map over the table at path, and returns its columns as far as they can be read.
 func (d tableDialect) addSettings(ctx context.Context, j *Job, typed, path string) (columns []string) {
+	// In TSV, a quote that opens no proper cell is text.
 	m := &volleyv1.Map{Over: path, Format: volleyv1.MapFormat_MAP_FORMAT_TSV}
-	if d.separator == "\t" {
-		setRecords(j, typed, path, "tsv")
-	} else {
-		m.Format = volleyv1.MapFormat_MAP_FORMAT_CSV
+	setRecords(j, typed, path, "tsv")
+	if d.separator != "\t" {
 		m.Delimiter = d.separator
-		setRecords(j, typed, path, "csv")
 		j.addSetting("--colsep", "map.delimiter", strconv.Quote(d.separator))
 	}
 	j.addSetting("--colsep", "map.header", strconv.FormatBool(d.hasHeader))
@@ -72,12 +69,17 @@ func readColumns(ctx context.Context, m *volleyv1.Map, head table.Head) ([]strin
 	if err != nil {
 		return nil, err
 	}
-	columns := slices.Clone(m.GetData().GetColumns())
-	aliases, err := sharding.ColumnAliases(columns)
+	return placeholdersOfColumns(m.GetData().GetColumns()), built.Close()
+}
+
+// placeholdersOfColumns has the alias for each column whose name means something else in braces.
+func placeholdersOfColumns(columns []string) []string {
+	names := slices.Clone(columns)
+	aliases, _ := sharding.ColumnAliases(columns) // checked when the table was read
 	for i, alias := range aliases {
-		if sharding.ReservedName(columns[i]) || strings.Trim(columns[i], "0123456789") == "" || strings.ContainsAny(columns[i], "{}:") {
-			columns[i] = alias
+		if strings.Trim(columns[i], "0123456789") == "" || strings.ContainsAny(columns[i], "{}:") {
+			names[i] = alias
 		}
 	}
-	return columns, errors.Join(err, built.Close())
+	return names
 }

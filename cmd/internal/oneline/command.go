@@ -133,20 +133,18 @@ func (c *command) findShellScript() (shell, script int) {
 }
 
 // quoteValuesInScript turns `sh -c SCRIPT` into a line for that shell if SCRIPT has one of the placeholders, since only
-// there are values quoted. A script that is nothing but a placeholder is meant to be code.
-func (c *command) quoteValuesInScript(names []string) error {
+// there are values quoted. A script that is nothing but a placeholder is meant to be code. For any other inner shell,
+// the loader checks the values.
+func (c *command) quoteValuesInScript(names []string) {
 	shell, at := c.findShellScript()
-	if at < 0 {
-		return nil
+	if shell != 0 || at != len(c.words)-1 {
+		return
 	}
 	script := c.words[at]
 	used := listPlaceholders(script)
 	i := slices.IndexFunc(used, func(name string) bool { return slices.Contains(names, name) })
 	if i < 0 || script == "{"+used[i]+"}" {
-		return nil
-	}
-	if shell > 0 || at < len(c.words)-1 {
-		return fmt.Errorf("%s would run the value of {%s} as code; pass it as an argument: %[1]s -c '… \"$1\" …' _ {%[2]s}", c.words[shell], used[i])
+		return
 	}
 	interpreter := slices.Clone(c.words[:at-1])
 	if options := strings.TrimSuffix(c.words[at-1], "c"); options != "-" {
@@ -154,7 +152,6 @@ func (c *command) quoteValuesInScript(names []string) error {
 	}
 	c.shebang = spellShebang(interpreter)
 	c.words = []string{script}
-	return nil
 }
 
 func (c *command) listPlaceholders() []string {

@@ -42,7 +42,7 @@ func TestSweepPlacesParameters(t *testing.T) {
 		{"a=1 b=2", "p {a:03d}", "p {a:03d} {b:argparse}"},
 		{"a=1", "p ${a} {{a}}", "p ${a} {{a}} {args}"},
 		{"a=1", "A={a} p", "p"},
-		{"size=1 count=2", "p {size}", "p {size_} --count={count_}"},
+		{"size=1 count=2", "p {size}", "p {size} {count:argparse}"},
 		{"a=1", "p~>~log", "p > log {args}"},
 		{"a=1", "sh -ec p~{a}", "p {a}"},
 		{"a=1", "bash -o errexit -c p~{a}", "p {a}"},

@@ -62,10 +62,13 @@ func (j *Job) Save(path string, text []byte) (written []string, _ error) {
 
 var quotedKeyRE = lazyregexp.New("`(\\w+): ([^`]+)`( under `map`)?")
 
-// RewordError changes a loader's error about the records, so that it names flags and no temporary file.
+// RewordError changes a loader's error about the records or the table of points, so that it names flags and no temporary file.
 func (j *Job) RewordError(refusal *jobfile.Error) {
 	for i := range refusal.Diagnostics {
 		d := &refusal.Diagnostics[i]
+		if d.Path == "sweep.file" {
+			d.Hint = quotedKeyRE.ReplaceAllString(d.Hint, "`--set 'sweep.$1=$2'`")
+		}
 		if d.Path != "map.over" {
 			continue
 		}

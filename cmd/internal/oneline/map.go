@@ -136,7 +136,8 @@ func placeRecord(c *command, whole, used []string) error {
 	for i, word := range c.words {
 		c.words[i] = strings.ReplaceAll(word, "{{}}", "{}")
 	}
-	return c.quoteValuesInScript(slices.Concat(whole, listFields(used)))
+	c.quoteValuesInScript(slices.Concat(whole, listFields(used)))
+	return nil
 }
 
 // spreadBatch makes each item of a batch an argument of its own.

@@ -15,7 +15,6 @@ import (
 
 	"github.com/volley-batch/volley/internal/data/table"
 	"github.com/volley-batch/volley/internal/job/jobfile"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -31,8 +30,10 @@ type Sweep struct {
 func NewSweep(ctx context.Context, s Sweep, o jobfile.Options) (*Job, error) {
 	params, err := parseParameters(s.Params)
 	isTable := err != nil && len(s.Params) == 1 && isRegularFile(s.Params[0])
-	if isTable && table.DetectFormat(s.Params[0]) != table.Auto {
-		params, err = readParameters(ctx, s.Params[0])
+	hasFormat := setsKey(o, "sweep.format") || setsKey(o, "sweep.delimiter")
+	if isTable && (hasFormat || table.DetectFormat(s.Params[0]) != table.Auto) {
+		params = readParameters(ctx, s.Params[0], o)
+		err = nil
 	}
 	if err != nil {
 		return nil, err
@@ -51,7 +52,7 @@ func NewSweep(ctx context.Context, s Sweep, o jobfile.Options) (*Job, error) {
 		j.addSetting(s.Params[0], "sweep.file", strconv.Quote(s.Params[0]))
 	}
 	placed := slices.Concat(j.command.listPlaceholders(), listPlaceholders(o.Set...))
-	if slices.Contains(j.command.words, "{}") {
+	if slices.Contains(j.command.words, "{}") && len(params) > 0 {
 		return nil, fmt.Errorf("{} is for `volley map`; name the parameter, as in {%s}", params[0].name)
 	}
 	hasAllParams := slices.Contains(placed, sharding.AllParams) && !slices.ContainsFunc(params, func(p parameter) bool { return p.name == sharding.AllParams })
@@ -66,10 +67,9 @@ func NewSweep(ctx context.Context, s Sweep, o jobfile.Options) (*Job, error) {
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", p.spellWith(p.values), err)
 			}
-			j.addSetting(p.name+"="+p.values, "sweep.params."+nameInJob(p.name), values)
+			j.addSetting(p.name+"="+p.values, "sweep.params."+p.name, values)
 		}
-		j.command.renamePlaceholders(map[string]string{p.name: nameInJob(p.name)})
-		names = append(names, nameInJob(p.name))
+		names = append(names, p.name)
 		if p.isAppended && appends {
 			unplaced = append(unplaced, p)
 		}
@@ -80,11 +80,7 @@ func NewSweep(ctx context.Context, s Sweep, o jobfile.Options) (*Job, error) {
 			return nil, err
 		}
 	}
-	err = j.command.quoteValuesInScript(names)
-	isCode := func(p parameter) bool { return strings.ContainsAny(p.values, " \n\t$`'\";&|<>*?") }
-	if err != nil && (isTable || slices.ContainsFunc(params, isCode)) {
-		return nil, err
-	}
+	j.command.quoteValuesInScript(names)
 	isOwnProgram := filepath.IsLocal(j.line.Program) && isRegularFile(j.line.Program)
 	if _, at := j.command.findShellScript(); at >= 0 && isOwnProgram { // the loader does not look into such a script
 		j.addSetting(j.line.Program, "inputs", "["+strconv.Quote(j.line.Program)+"]")
@@ -92,19 +88,13 @@ func NewSweep(ctx context.Context, s Sweep, o jobfile.Options) (*Job, error) {
 	return j, nil
 }
 
-// readParameters returns the columns of a table of points, without their values.
-func readParameters(ctx context.Context, path string) (params []parameter, _ error) {
-	columns, err := readColumns(ctx, &volleyv1.Map{Over: path}, table.Head{})
-	if err != nil {
-		return nil, err
-	}
-	if len(columns) == 0 {
-		return nil, fmt.Errorf("%s has no columns; write a row with their names, and a row for each point", sharding.ShellQuote(path))
-	}
-	for _, name := range columns {
+// readParameters returns the columns of a table of points, without their values. If it has none, the loader says why.
+func readParameters(ctx context.Context, path string, o jobfile.Options) (params []parameter) {
+	o.Set = append([]string{"sweep.file=" + strconv.Quote(path)}, o.Set...)
+	for _, name := range placeholdersOfColumns(jobfile.ReadSweepColumns(ctx, o)) {
 		params = append(params, parameter{name: name})
 	}
-	return params, nil
+	return params
 }
 
 func parseParameters(words []string) (params []parameter, _ error) {
@@ -148,31 +138,21 @@ func addSearch(j *Job, s Sweep) {
 	}
 }
 
-// nameInJob gives a name such as size, which is Volley's own placeholder, the underscore that such a column gets.
-func nameInJob(name string) string {
-	if sharding.BuiltinName(name) {
-		return name + "_"
-	}
-	return name
-}
-
 // spellOptions returns the words that pass these parameters. {args} does not depend on their order, so neither does reuse.
 func spellOptions(params []parameter, areAll, isHydra bool) (words []string) {
 	format := "argparse"
-	prefix := "--"
 	if isHydra {
 		format = "hydra"
-		prefix = ""
 	}
-	// A format would pass on the underscore of nameInJob, and quote what Hydra is to read itself.
-	staysAsTyped := func(p parameter) bool { return sharding.BuiltinName(p.name) || (isHydra && p.hasHydraSyntax()) }
+	// A format would quote what Hydra is to read itself.
+	staysAsTyped := func(p parameter) bool { return isHydra && p.hasHydraSyntax() }
 	needsOwnWord := func(p parameter) bool { return staysAsTyped(p) || p.name == sharding.AllParams }
 	if areAll && !slices.ContainsFunc(params, needsOwnWord) {
 		return []string{"{" + strings.TrimSuffix(sharding.AllParams+":"+format, ":argparse") + "}"}
 	}
 	for _, p := range params {
 		if staysAsTyped(p) {
-			words = append(words, prefix+p.name+"={"+nameInJob(p.name)+"}")
+			words = append(words, p.name+"={"+p.name+"}")
 		} else {
 			words = append(words, "{"+p.name+":"+format+"}")
 		}

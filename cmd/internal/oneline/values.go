@@ -19,7 +19,7 @@ const decimal = `-?(?:\d+(?:\.\d+)?|\.\d+)(?:[eE][-+]?\d+)?`
 
 var (
 	decimalRE = lazyregexp.New(`^` + decimal + `$`)
-	// numberRE matches the values that are numbers. 007, +5 and 123e45 are names, and must keep their spelling.
+	// numberRE matches the values that are numbers. 007, +5 and 123e45 are names.
 	numberRE = lazyregexp.New(`^-?(((0|[1-9]\d*)(\.\d+)?|\.\d+)([eE][-+]\d\d?)?|[1-9](\.\d+)?[eE]\d\d?)$`)
 	// rangeRE has the groups first, last and step.
 	rangeRE = lazyregexp.New(`^(` + decimal + `)\.\.(` + decimal + `)(?:(?:\.\.|:)(` + decimal + `))?$`)
@@ -242,7 +242,7 @@ func (p parameter) encodeList(items []string) string {
 	return "[" + strings.Join(encoded, ", ") + "]"
 }
 
-// encodeValue quotes all that YAML would spell anew.
+// encodeValue quotes all that is text.
 func (p parameter) encodeValue(item string) string {
 	isList := strings.HasPrefix(item, "[") && json.Valid([]byte(item)) && !strings.ContainsAny(item, "\r\n")
 	shapesOption := isList || slices.Contains([]string{"True", "False", "null"}, item)

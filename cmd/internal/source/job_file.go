@@ -67,9 +67,6 @@ func newJobFileWriter(t *Task) (*jobFileWriter, error) {
 	w.parameters = listParameters(t.Spec.GetSpace().GetSweep())
 	for _, p := range w.parameters {
 		w.written[p.alias] = p.name
-		if v, _ := point.Get(p.alias); v.IsRespelled() && !plainValueRE.MatchString(v.String()) {
-			w.fixed[p.alias] = v.String() // such as 1e-4 or True in a table
-		}
 	}
 	return w, err
 }
@@ -318,7 +315,7 @@ func (w *jobFileWriter) valueNode(v sharding.Value) (*yaml.Node, error) {
 	case encoded[0] == '"':
 		err := json.Unmarshal(encoded, &text)
 		return textNode(w.rewritePaths(text)), err
-	case plainValueRE.MatchString(v.String()):
+	case v.Kind() != sharding.KindString:
 		return plainNode(v.String()), nil
 	}
 	var document yaml.Node

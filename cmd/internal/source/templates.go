@@ -9,13 +9,9 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/sys/plainfile"
-	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
-
-// plainValueRE matches the numbers and booleans that a job file gives to tasks as they are spelled.
-var plainValueRE = lazyregexp.New(`^(-?[0-9]+(\.[0-9]+)?|true|false)$`)
 
 // templateWriter turns the texts of a JobSpec into those of a job file for one task, on any machine.
 type templateWriter struct {

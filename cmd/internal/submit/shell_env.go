@@ -13,7 +13,6 @@ import (
 	"github.com/volley-batch/volley/internal/job/builtin"
 	"github.com/volley-batch/volley/internal/job/jobfile"
 	"github.com/volley-batch/volley/internal/job/shellenv"
-	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -22,8 +21,8 @@ func addShellEnv(ctx context.Context, s *Submitter, j *Job, part *jobfile.Loaded
 	if !part.GetsShell || s.Embedded == nil {
 		return nil
 	}
-	if names := strings.Join(shellenv.ListCounted(part.Spec), ", "); names != "" && mayRunOnOtherMachines(ctx, s, part.Spec) {
-		j.AddWarningsOf(part, finding.ShellStaysHere.New("shellEnv", "only the tasks on this machine get "+names+" from your shell", "names", names))
+	if len(shellenv.ListCounted(part.Spec)) > 0 && mayRunOnOtherMachines(ctx, s, part.Spec) {
+		j.AddWarningsOf(part, part.SendShellVariables()...)
 	}
 	if j.options.DryRun {
 		return nil

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -19,19 +20,39 @@ var errNullInTOML = errors.New("TOML has no null")
 func valueAsJSON(v sharding.Value, old *node, in format) string {
 	text := string(v.AppendJSON(nil))
 	isNumber := v.Kind() == sharding.KindInt || v.Kind() == sharding.KindFloat
+	if isNumber && v.IsRespelled() {
+		text = fitSpelling(v, text, old)
+	}
 	switch {
 	case !isNumber, text[0] == '"': // the latter is a cell in a column of text
 		return text
-	case old.kind == kindText && sharding.IsVersion(v.String()): // 3.10, 007
-		return quote(v.String())
 	case kindOfNumber(text) == kindFloat:
 		return text
-	case v.Kind() == sharding.KindFloat && old.kind != kindInteger: // a whole number from a range, or 1e5
+	case v.Kind() == sharding.KindFloat && old.kind != kindInteger: // a whole number from a range
 		return text + ".0"
 	case in == formatTOML && old.kind == kindFloat: // its readers may refuse an integer
 		return text + ".0"
 	}
 	return text
+}
+
+// idRE matches the ids and commits that read as numbers: 2E50, 12345e6.
+var idRE = lazyregexp.New(`^\d+[eE]\d+$`)
+
+// fitSpelling returns, as JSON, a number that has its own spelling. asJSON is what it is in VOLLEY_PARAMS.
+func fitSpelling(v sharding.Value, asJSON string, old *node) string {
+	written := v.String()
+	isText := asJSON[0] == '"'
+	switch number := v.Canonical(); {
+	case old.kind == kindText && (sharding.IsVersion(written) || idRE.MatchString(written)): // 3.10, 007
+		return quote(written)
+	case old.kind != kindInteger && old.kind != kindFloat, number.Kind() == sharding.KindString:
+	case isText: // +5, 0x10
+		return number.String()
+	case old.kind == kindInteger && number.Kind() == sharding.KindInt && strings.ContainsAny(written, "eE"): // 1e5 steps
+		return number.String()
+	}
+	return asJSON
 }
 
 // formatReplacement returns the value of a parameter as it is written in place of old, which is a node of source.

@@ -22,8 +22,7 @@ type columnNames struct {
 	aliases []string
 	// byName has the headers as they are, and trimmed in NFC.
 	byName map[string]int
-	// hideBuiltins gives {size}, {count}, {first} and {records} to columns of
-	// those names.
+	// hideBuiltins gives {index}, {size} and the like to columns of those names.
 	hideBuiltins bool
 }
 
@@ -69,7 +68,7 @@ func (c columnNames) labelOf(name string) string {
 // column is called so: a built-in, or a short number as in [0-9]{4} and '{0}'.
 func (c columnNames) keepsMeaning(name string) bool {
 	if sharding.BuiltinName(name) {
-		return !c.hideBuiltins || sharding.ReservedName(name)
+		return !c.hideBuiltins
 	}
 	return len(name) < 4 && strings.Trim(name, "0123456789,") == ""
 }

@@ -32,7 +32,7 @@ func TestColumnsInBraces(t *testing.T) {
 		"in JSON":          {`{"a": {first name}}`, `{"a": {first_name}}`, ""},
 		"code":             {code, code, ""},
 		"repetition":       {"[0-9]{4}", "[0-9]{4}", "write {_4} for the column"},
-		"reserved":         {"{index}", "{index}", "write {index_} for the column"},
+		"like our own":     {"{index} {index:>3} {index_}", "{index_} {index_!:>3} {index_}", ""},
 		"missing":          {"{unit price}", "{unit price}", "first name, learning-rate"},
 		"unknown":          {"{住所}", "{住所}", "first name, learning-rate"},
 	} {
@@ -106,9 +106,9 @@ func TestColumnNamedLikeBuiltin(t *testing.T) {
 	t.Parallel()
 	for space, want := range map[string]string{
 		"map: {over: d.csv}":                   "{size_}",
-		"map: {over: d.csv, shard: {rows: 1}}": "{size}",
+		"map: {over: d.csv, shard: {rows: 1}}": "{size_}",
 		"map: {over: d.csv, shard: {rows: 2}}": "{size}",
-		"sweep: {sampler: file, file: d.csv}":  "{size}",
+		"sweep: {sampler: file, file: d.csv}":  "{size_}",
 	} {
 		l, err := Load(t.Context(), namesJob(t, "command: [prog, '{size}']\n"+space), Options{})
 		if err != nil {

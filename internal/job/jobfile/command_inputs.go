@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -16,9 +15,8 @@ import (
 // literally.
 type commandInputs struct {
 	*projectDir
-	report      *report
-	inputs      *inputSet
-	warnedOfCwd bool // see warnIfOnlyInCwd
+	report *report
+	inputs *inputSet
 }
 
 // addAll adds the files that the job's commands name, and checks the program if
@@ -52,39 +50,9 @@ func (c *commandInputs) addWords(words []*node, path string, hasProgram bool) {
 			continue
 		}
 		if err != nil || !info.Mode().IsRegular() {
-			c.warnIfOnlyInCwd(n, w)
 			continue
 		}
-		if isProgram && !strings.Contains(w, "/") {
-			c.report.warn(n.location(), finding.OtherFileUsed.NewWithRemedy(w,
-				fmt.Sprintf("the program %s is looked up in PATH, although a file of that name is in the job's directory", w),
-				fmt.Sprintf("write ./%s for the file", w)))
-		}
 		c.addNamed(abs, n, at)
-	}
-}
-
-// warnOfProjectFiles warns if the command names a file of the project although tasks start in a directory of
-// their image.
-func (c *commandInputs) warnOfProjectFiles(root *node) {
-	dir := c.container.GetDirectory()
-	if _, mounted := c.mountSource(dir); mounted {
-		return
-	}
-	var words []string
-	if run := root.get("run"); run != nil {
-		words = shellWords(run.text)
-	}
-	for _, n := range listItems(root.get("command")) {
-		words = append(words, n.text)
-	}
-	for _, word := range words {
-		w, abs, ok := c.pathOf(word)
-		if info, err := os.Stat(abs); ok && err == nil && info.Mode().IsRegular() && strings.ContainsAny(w, "/.") {
-			c.report.warn(root.get("image").get("directory").location(), finding.OtherFileUsed.NewWithRemedy(w,
-				fmt.Sprintf("tasks start in %s, so %s is the image's file, not yours", dir, clip(w, 200)), "to run yours, remove `directory`"))
-			return
-		}
 	}
 }
 
@@ -103,33 +71,8 @@ func (c *commandInputs) addShellLine(n *node, path string) {
 		}
 		if info, err := os.Stat(abs); err == nil && info.Mode().IsRegular() {
 			c.addNamed(abs, n, path)
-		} else {
-			c.warnIfOnlyInCwd(n, w)
 		}
 	}
-}
-
-// warnIfOnlyInCwd warns of a file that is in the current directory but not
-// where tasks start: `volley run jobs/a.yaml` with x.csv in the current
-// directory.
-func (c *commandInputs) warnIfOnlyInCwd(n *node, w string) {
-	here, err := os.Getwd()
-	if c.warnedOfCwd || err != nil || here == c.base || !strings.Contains(filepath.Base(w), ".") {
-		return
-	}
-	if _, err := os.Lstat(filepath.Join(c.base, w)); err == nil {
-		return
-	}
-	if info, err := os.Stat(filepath.Join(here, w)); err != nil || !info.Mode().IsRegular() {
-		return
-	}
-	c.warnedOfCwd = true // one warning is enough
-	hint := "move the job file there"
-	if up, err := filepath.Rel(c.base, here); err == nil {
-		hint = fmt.Sprintf("write %s, or %s", clip(filepath.Join(up, w), 200), hint)
-	}
-	c.report.warn(n.location(), finding.OtherFileUsed.NewWithRemedy(w,
-		fmt.Sprintf("%s is in the current directory, but not in %s, where tasks look for it", clip(w, 200), c.base), hint))
 }
 
 // pathOf returns the path that a word of the command may be, as written and as

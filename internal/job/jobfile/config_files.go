@@ -49,20 +49,6 @@ func readConfigPaths(d *decoder, n *node, path string, _ *volleyv1.Sweep) {
 	}
 }
 
-// allowReservedNames lets the parameters of a sweep with `config` have names such as size, which a file may dictate.
-func allowReservedNames(root *node) {
-	if configPaths(root) == nil {
-		return
-	}
-	for _, mapping := range mappingsOfParams(root.get("sweep")) {
-		for _, name := range reservedNames {
-			if e := mapping.entry(name); e != nil {
-				e.key.isLiteral = true
-			}
-		}
-	}
-}
-
 // mappingsOfParams returns the parts of a sweep whose keys are parameters. Some may be nil.
 func mappingsOfParams(sweep *node) []*node {
 	return slices.Concat([]*node{sweep.get("params")}, listItems(sweep.get("points")), oneOrMany(sweep.get("startWith")))

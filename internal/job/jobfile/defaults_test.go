@@ -204,7 +204,7 @@ func TestDefaultsChangeOnlyWhatTasksNotice(t *testing.T) {
 		{sweep, "import os; os.getenv('UNSET')", false, false},
 		{sweep + "shellEnv: [LR]", "", false, true},
 		{sweep + "env: {LR: 3}", "import os; os.environ['LR']", false, false},
-		{sweep + "placement: {pool: lab}", "import os; os.environ['LR']", false, false},
+		{sweep + "placement: {pool: lab}", "import os; os.environ['LR']", true, true},
 		{"run: echo $SSH_AUTH_SOCK $PWD $OLDPWD $SHLVL $RANK", "", false, false},
 		{"command: [printenv, LR]", "", true, true},
 		{"run: echo $((2 * LR))", "", true, true},
@@ -248,8 +248,22 @@ func TestDefaultsEndOnlyUntrueWarnings(t *testing.T) {
 		t.Errorf("on this machine: %v", l.Warnings)
 	}
 	o.Remote = true
-	if l := loadJobIn(t, dir, o); !finding.VariablesNotSent.IsIn(l.Warnings) || l.Steps[0].GetsShell {
+	if l := loadJobIn(t, dir, o); len(l.Warnings) > 0 || l.Steps[0].GetsShell || !hasVariable(l.Steps[0].Spec, "LR") {
 		t.Errorf("on a cluster: %v", l.Warnings)
+	}
+}
+
+func TestOtherMachinesGetOnlySettingsOfTheShell(t *testing.T) {
+	t.Parallel()
+	o := optionsWithShell("LR={a} SEED=1 SCRATCH=/scratch API_TOKEN=made-up-value UNREAD=1")
+	o.Remote = true
+	l := loadJobIn(t, tree(t, files{"job.yaml": "run: train $LR $SCRATCH $API_TOKEN\nshellEnv: [SEED]"}), o)
+	sent := ""
+	for _, v := range l.Spec.GetEnv() {
+		sent += v.GetName() + "=" + v.GetValue() + " "
+	}
+	if sent != "LR={{a}} SEED=1 " || len(l.Spec.GetSecrets()) > 0 || !finding.VariablesNotSent.IsIn(l.Warnings) {
+		t.Errorf("sent %q, with the warnings %v", sent, l.Warnings)
 	}
 }
 

@@ -123,6 +123,7 @@ func ReadRecords(ctx context.Context, l *Loaded, rowsFile string) (warnings []*v
 	if data.set, err = dataset.Open(ctx, spec, built); err != nil {
 		return nil, err
 	}
+	checkInnerShells(ctx, r, spec, root, data)
 	outputs := newOutputFilter(ctx, r, spec, root, data, cmp.Or(spec.GetWorkdir(), provenance.AbsolutePath(spec, ".")))
 	if r.failed() {
 		return nil, r.error()

@@ -31,6 +31,11 @@
 // like a job file of its own. They share what they read from the disk and from
 // registries.
 //
+// Inner shells. Workers quote a value only for the shell of `run`. For a further
+// one the loader tries every value that it knows, and refuses the job if one
+// needs quotes there (checkInnerShells in inner_shell.go). It does not know what
+// a step of a flow reports, nor the value of a Ref::.
+//
 // Strictness. A key that is not known is an error, also when a later version of
 // Volley knows it: a job whose `timeout:` is silently ignored costs more than a
 // job that is refused.

@@ -28,7 +28,7 @@ func warnOfDroppedFalse(r *report, spec *volleyv1.JobSpec, root *node, texts []p
 	var names []string
 	placeholder := sharding.AllParams
 	for alias, written := range paramsWithFalse(spec.GetSpace().GetSweep()) {
-		if (dropping[alias] || dropping[sharding.AllParams]) && !passing[alias] && !isPlainSwitch(written, texts) {
+		if (dropping[alias] || dropping[sharding.AllParams]) && !passing[alias] && !mayBeOffByDefault(written, texts) {
 			names = append(names, written)
 		}
 	}
@@ -39,12 +39,8 @@ func warnOfDroppedFalse(r *report, spec *volleyv1.JobSpec, root *node, texts []p
 	if !dropping[sharding.AllParams] {
 		placeholder = names[0]
 	}
-	kind := finding.FalseLeftToDefault
-	if slices.ContainsFunc(names, func(name string) bool { return !mayBeOffByDefault(name, texts) }) {
-		kind = finding.FalseNotPassed
-	}
 	message := fmt.Sprintf("for false, nothing is passed for %s: an option that is on by default stays on", clip(strings.Join(names, ", "), 300))
-	r.warn(programLocation(root), kind.New(names[0], message, "placeholder", placeholder, "option", strings.TrimLeft(names[0], "-")))
+	r.warn(programLocation(root), finding.FalseNotPassed.New(names[0], message, "placeholder", placeholder, "option", strings.TrimLeft(names[0], "-")))
 }
 
 // paramsWithFalse returns, by alias, the written names of the parameters that are false in some point.
@@ -68,27 +64,6 @@ func paramsWithFalse(sweep *volleyv1.Sweep) map[string]string {
 		}
 	}
 	return found
-}
-
-// isPlainSwitch reports whether the job's code declares the option as one that is off unless it is given.
-func isPlainSwitch(name string, texts []programText) (isPlain bool) {
-	if !strings.HasPrefix(name, "-") {
-		name = "--" + name
-	}
-	for _, t := range texts {
-		text := strings.ReplaceAll(t.text, "'", `"`)
-		for _, after := range strings.Split(text, `"`+name+`"`)[1:] {
-			call, _, _ := strings.Cut(after, ")")
-			call = strings.ReplaceAll(call, " ", "")
-			isSwitch := strings.Contains(call, `"store_true"`) || strings.Contains(call, "is_flag=True")
-			hasOtherDefault := strings.Contains(call, "default=") && !strings.Contains(call, "default=False") || strings.Contains(text, "set_defaults(")
-			if !isSwitch || hasOtherDefault {
-				return false
-			}
-			isPlain = true
-		}
-	}
-	return isPlain
 }
 
 // onByDefaultPatterns match the declaration of an option NAME whose default is true.

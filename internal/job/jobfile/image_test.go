@@ -131,7 +131,7 @@ func TestInputsWithImage(t *testing.T) {
 		{keys: "mounts: ['../data:/in']", rest: "run: cat /in/y.csv /input/y.csv", want: "TOP/data/y.csv"},
 		{keys: "entrypoint: image", rest: "command: [main.py]", want: "lib.py main.py"},
 		{keys: "entrypoint: [./wrap]", rest: "command: [a]", want: "wrap"},
-		{keys: "directory: /app", rest: "command: [python, main.py]", warning: "main.py is the image's file"},
+		{keys: "directory: /app", rest: "command: [python, main.py]"},
 		{keys: "mounts: ['.:/app']", want: "TOP/p/lib.py TOP/p/main.py"},
 	} {
 		job := "image: {name: " + appImage + ", " + c.keys + "}\n" + strings.ReplaceAll(c.rest, "TOP", top)

@@ -189,16 +189,18 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	spec.HasFormats = sharding.HasFormats(spec)
 	spec.HasExtendedNames = hasExtendedNames(spec, l.report.late)
 	checkGrow(ctx, l.report, spec, l.data, root)
+	checkInnerShells(ctx, l.report, spec, root, l.data)
 	warnOfWholeShards(l.report, spec, root)
 	warnOfSharedOutput(ctx, l, base)
 	warnOfPitfalls(l.report, spec, root)
 	texts := readProgramTexts(cachedFiles{l.o.Cache}, spec, inputs)
 	spec.NeedsMetricFiles = needsMetricFiles(spec, texts, inputs)
 	warnOfDroppedFalse(l.report, spec, root, texts)
+	checkParametersAreRead(l.report, spec, root, base, texts)
 	keepCommitsOfRanks(l.doc, spec, texts)
 	getsShell := countShellVariables(l.o, spec, root, texts)
 	if !l.o.Register && !getsShell { // each job of a definition has its own shell
-		warnOfUnsentVariables(l.report, l.o, spec, root, texts)
+		sendShellVariables(l.report, l.o, spec, root, texts)
 	}
 	addGPUHints(l.programs, root)
 	environmentFiles := addEnvironment(ctx, l.programs, root, texts)
@@ -420,7 +422,6 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string, variab
 	programs := newProgramInputs(inputs, l.Spec, l.data)
 	switch {
 	case dir.container.GetDirectory() != "":
-		commands.warnOfProjectFiles(root)
 		programs.addMounted(root)
 	case l.o.Script != nil && dir.inPlace: // as under sbatch, it finds the files as they are when it starts
 	default:

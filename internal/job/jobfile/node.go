@@ -51,7 +51,7 @@ type node struct {
 	// text of a scalar: of a quoted one its content, of a plain one the word
 	// as written (so that `version: 1.10` stays 1.10 where text is wanted).
 	text string
-	// isLiteral: the braces in text have been escaped, and mean nothing. The name of a parameter is no placeholder.
+	// isLiteral: the braces in text have been escaped, and mean nothing. A parameter with such a name need not be used.
 	isLiteral bool
 	// Only the field of the node's kind is set. An integer is neg and mag, so
 	// that it can exceed int64.

@@ -22,8 +22,6 @@ func checkParamName(d *decoder, key *node, path string) bool {
 		d.errorf(key, path, "a name has a letter, and none of { } = :", "%q is not a valid parameter name", clip(name, 60))
 	case len(name) > maxName:
 		d.errorf(key, path, "", "a parameter name may have at most %d characters, not %d", maxName, len(name))
-	case slices.Contains(reservedNames, name) && !key.isLiteral:
-		d.errorf(key, path, "choose another name", "{%s} is reserved and cannot be a parameter", name)
 	default:
 		return true
 	}
@@ -38,7 +36,7 @@ func IsParameterName(name string) bool {
 // paramAliases returns the names by which templates and variables know parameters, or nil if those
 // are the written ones.
 func paramAliases(written []string) []string {
-	if !slices.ContainsFunc(written, func(name string) bool { return !sharding.ValidName(name) || slices.Contains(reservedNames, name) }) {
+	if !slices.ContainsFunc(written, func(name string) bool { return !sharding.ValidName(name) || sharding.BuiltinName(name) }) {
 		return nil
 	}
 	aliases, _ := sharding.ColumnAliases(written) // NewSpace refuses so many that this fails
@@ -52,7 +50,7 @@ func readParamValue(d *decoder, n *node, path string) (*volleyv1.Value, bool) {
 		s, ok := d.text(n, path)
 		return sharding.StringValue(s).Proto(), ok
 	case kindBool:
-		return sharding.BoolValue(n.b).Proto(), true
+		return withSpelling(sharding.BoolValue(n.b), n.text), true
 	case kindInt, kindFloat:
 		return readParamNumber(d, n, path)
 	case kindNull:
@@ -74,47 +72,31 @@ func readParamValue(d *decoder, n *node, path string) (*volleyv1.Value, bool) {
 }
 
 func readParamNumber(d *decoder, n *node, path string) (*volleyv1.Value, bool) {
-	written := plainDecimal(n.text)
-	value := sharding.FloatValue(n.f)
+	unsigned := strings.TrimLeft(n.text, "+-")
+	isLongInteger := isInteger(unsigned, 10) && (n.kind == kindInt || math.Abs(n.f) >= 1<<63)
 	switch integer, fits := n.int64(); {
 	case fits:
-		value = sharding.IntValue(integer)
-	case isInteger(strings.TrimPrefix(written, "-"), 10) && (n.kind == kindInt || math.Abs(n.f) >= 1<<63):
-		if !json.Valid([]byte(written)) { // it begins with 0
-			return sharding.StringValue(written).Proto(), true
-		}
-		return sharding.JSONValue(written).Proto(), true // no digit is lost
-	case n.kind == kindInt:
-		d.errorf(n, path, "quote it if it is text", "%s: %s does not fit in a signed 64-bit integer", path, n.describe())
-		return nil, false
-	case math.IsInf(n.f, 0) || math.IsNaN(n.f):
+		return withSpelling(sharding.IntValue(integer), n.text), true
+	case isLongInteger && json.Valid([]byte(n.text)):
+		return sharding.JSONValue(n.text).Proto(), true // no digit is lost
+	case strings.EqualFold(unsigned, ".inf") || math.IsNaN(n.f):
 		d.errorf(n, path, "", "%s: %s is not a finite number", path, n.describe())
 		return nil, false
+	case isLongInteger || n.kind == kindInt || math.IsInf(n.f, 0): // such as the commit 8e10442
+		return sharding.StringValue(n.text).Proto(), true
 	}
-	v := value.Proto()
-	if written != value.String() {
-		v.Text = written
-	}
-	return v, true
+	return withSpelling(sharding.FloatValue(n.f), n.text), true
 }
 
-// plainDecimal returns the digits of a number without an exponent as tasks get them, or else "". What
-// JSON needs is added: .5 is 0.5, and 1. is 1.0.
-func plainDecimal(text string) string {
-	unsigned, negative := strings.CutPrefix(strings.TrimPrefix(text, "+"), "-")
-	if !isFloat(unsigned) || strings.ContainsAny(unsigned, "eE") {
-		return ""
+// withSpelling returns a number or boolean that tasks get as text has it. One such as +5 or 0x10 is text in
+// VOLLEY_PARAMS, as it is in a table.
+func withSpelling(value sharding.Value, text string) *volleyv1.Value {
+	v := value.Proto()
+	if text != value.String() {
+		v.Text = text
+		v.InTextColumn = sharding.ValueOf(v).String() != text
 	}
-	if strings.HasPrefix(unsigned, ".") {
-		unsigned = "0" + unsigned
-	}
-	if strings.HasSuffix(unsigned, ".") {
-		unsigned += "0"
-	}
-	if negative {
-		return "-" + unsigned
-	}
-	return unsigned
+	return v
 }
 
 // appendJSON appends a value within a list or a mapping as compact JSON, with the keys in their order.
@@ -138,11 +120,12 @@ func appendJSON(dst []byte, d *decoder, n *node, path string) []byte {
 	default:
 	}
 	v, _ := readParamValue(d, n, path) // d has the error
-	text := sharding.ValueOf(v).String()
-	if n.kind == kindString || !json.Valid([]byte(text)) { // JSON has no 007
-		return appendJSONText(dst, text)
+	value := sharding.ValueOf(v)
+	isLabel := sharding.IsVersion(n.text) && !json.Valid([]byte(n.text)) // JSON has no 007
+	if n.kind == kindString || isLabel {
+		return appendJSONText(dst, value.String())
 	}
-	return append(dst, text...)
+	return value.AppendJSON(dst)
 }
 
 // appendJSONText leaves <, > and & as they are: programs that read no JSON get this too.

@@ -83,7 +83,6 @@ func decodeFile(name string, root *node) (*File, error) {
 func decodeStored(name string, root *node, late *lateNames) (*File, error) {
 	d := &decoder{report: report{late: late}}
 	spec := &volleyv1.JobSpec{SpareLoaders: true}
-	allowReservedNames(root)
 	keys := fieldKeys(jobFields)
 	if isStep := late != nil && late.steps != nil; isStep {
 		keys = slices.DeleteFunc(keys, func(key string) bool { return slices.Contains(keysNotInSteps, key) })

@@ -33,6 +33,10 @@ func wantsShellEnv(root *node) bool {
 	return n != nil && (n.b || n.kind == kindList)
 }
 
+func isListedInShellEnv(root *node, name string) bool {
+	return slices.ContainsFunc(listItems(root.get("shellEnv")), func(n *node) bool { return n.text == name })
+}
+
 // canGetShell reports whether a job is meant for this machine, and has no image with variables of its own.
 func canGetShell(o Options, spec jobSpec) bool {
 	return !o.Remote && spec.GetPlacement().GetPool() == "" && spec.GetContainer() == nil
@@ -54,11 +58,10 @@ func countShellVariables(o Options, spec jobSpec, root *node, texts []programTex
 	libraries := libraryReaders(names, texts)
 	for _, name := range names {
 		value, _ := o.Getenv(name)
-		isListed := slices.ContainsFunc(root.get("shellEnv").items, func(n *node) bool { return n.text == name })
 		isSettingOfLibrary := libraries[name] != "" && secretvar.WithoutSecrets(name, value) != ""
 		isSetting := isSettingOfLibrary || isSettingOfInterpreter(texts, name)
 		isUsed := namesVariable(texts, name) || callsFunction(texts, name)
-		if isListed || isSetting || isUsed {
+		if isListedInShellEnv(root, name) || isSetting || isUsed {
 			spec.Env = append(spec.Env, shellenv.NewDigest(name, value))
 		}
 	}

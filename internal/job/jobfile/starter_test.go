@@ -19,7 +19,7 @@ func TestStarter(t *testing.T) {
 		"python|train.py|--lr|0.1":               `[python, train.py, --lr, "{lr}"]`,
 		"train|--batch-size=32|opt.lr=1e-3":      "batch_size: [32]\n    opt_lr: [1e-3]",
 		"train|--n|1|--n|2|--id|007":             `[train, --n, "{n}", --n, "2", --id, "007"]`,
-		"uv|--python|3.10|--index|3|{index}":     `[uv, --python, "3.10", --index, "3", "{{index}}"]`,
+		"uv|--python|3.10|--index|3|{index}":     `[uv, --python, "3.10", --index, "{index}", "{{index}}"]`,
 		"MODE=a b|train":                         "command: [train]\nenv: {MODE: \"a b\"}",
 		"nice|-n|10|python|t.py|-n|3|-lr=0.1":    `[nice, -n, "10", python, t.py, -n, "{n}", "-lr={lr}"]`,
 		"./fit|-x|-1|-X|2|-size|3|4":             `[./fit, -x, "{x}", -X, "2", -size, "3", "4"]`,

@@ -293,9 +293,6 @@ func readParams(d *decoder, n *node, path string, s *volleyv1.Sweep) {
 	}
 }
 
-// reservedNames are the placeholders that are not parameters.
-var reservedNames = []string{"index", "attempt", "job", "size", "records", "first", "count"}
-
 // readChoices reads a list of values, or one value.
 func readChoices(d *decoder, n *node, path string, p *volleyv1.Param) {
 	warnOfLoneValue(&d.report, n, p.GetName())

@@ -95,6 +95,23 @@ func readPointsFile(ctx context.Context, src table.Source, o table.Options) (*vo
 	}
 }
 
+// ReadSweepColumns returns the columns of the table that o.Set names as sweep.file, read as its other settings say. It
+// returns nil where LoadCommand has an error to report.
+func ReadSweepColumns(ctx context.Context, o Options) []string {
+	root := &node{kind: kindMap, src: newSource("command", ""), line: 1, col: 1}
+	d := &decoder{}
+	if ds := o.applyOverrides(root); ds != nil || root.get("sweep").get("file") == nil {
+		return nil
+	}
+	readFields(d, root.get("sweep"), "sweep", sweepFields, &volleyv1.Sweep{})
+	if d.failed() {
+		return nil
+	}
+	l := &loader{File: &File{}, report: &d.report, dir: "."}
+	points, _ := l.readTable(ctx, root, "file") // only ctx can fail
+	return sharding.WrittenColumns(points)
+}
+
 // errorf returns an error in the line that was read last.
 func (t *tableFile) errorf(hint, format string, args ...any) error {
 	return &table.Error{Name: t.name, Line: t.reader.Line(), Msg: fmt.Sprintf(format, args...), Hint: hint}

@@ -435,11 +435,7 @@ func (sc scope) checkName(name string) (msg, hint string) {
 		if sc.isMap {
 			return "", ""
 		}
-		hint = literalHint(name)
-		if alias, ok := sc.columns.aliasOf(name); ok {
-			hint = fmt.Sprintf("write {%s} for the column", alias)
-		}
-		return fmt.Sprintf("{%s} is only defined in a job with `map`", name), hint
+		return fmt.Sprintf("{%s} is only defined in a job with `map`", name), literalHint(name)
 	}
 	if slices.Contains(sc.params, name) {
 		if sc.manyRecords == "" {
@@ -508,7 +504,7 @@ func sweepScope(sw *volleyv1.Sweep) scope {
 	}
 	headers := sharding.WrittenNames(sw)
 	if sw.GetSampler() == volleyv1.Sampler_SAMPLER_FILE || !slices.Equal(headers, sc.params) {
-		sc.columns = newColumnNames(headers, sc.params, false)
+		sc.columns = newColumnNames(headers, sc.params, true)
 	}
 	return sc
 }
@@ -526,9 +522,6 @@ const servesRecords = "serve: true"
 // mapScope is the scope of a map with these columns, named as in the header.
 func mapScope(m *volleyv1.Map, columns []string, open bool) scope {
 	sc := scope{noun: "fields of a record", isMap: true, open: open}
-	if aliases, err := sharding.ColumnAliases(columns); err == nil { // else reading the data has failed
-		sc.params, sc.columns = aliases, newColumnNames(columns, aliases, m.GetShard() == nil && !m.GetServe())
-	}
 	switch by := m.GetShard().GetBy().(type) {
 	case *volleyv1.Shard_Rows:
 		if by.Rows > 1 {
@@ -541,6 +534,10 @@ func mapScope(m *volleyv1.Map, columns []string, open bool) scope {
 	}
 	if m.GetServe() {
 		sc.manyRecords = servesRecords
+	}
+	if aliases, err := sharding.ColumnAliases(columns); err == nil { // else reading the data has failed
+		sc.params = aliases
+		sc.columns = newColumnNames(columns, aliases, sc.manyRecords == "")
 	}
 	return sc
 }

@@ -5,15 +5,19 @@ package jobfile
 import (
 	"cmp"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/volley-batch/volley/internal/job/sbatch"
+	"github.com/volley-batch/volley/internal/job/shellenv"
 	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/secretvar"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 const trainerModules = " transformers trl accelerate"
@@ -49,11 +53,56 @@ var (
 	launchVariableRE = lazyregexp.New(`^(SLURM_.*|MASTER_(ADDR|PORT)|(LOCAL_|NODE_)?(RANK|WORLD_SIZE)|OMP_NUM_THREADS)$`)
 )
 
+// SendShellVariables is for a job with GetsShell that turns out to run on other machines too. It returns warnings.
+func (l *Loaded) SendShellVariables() []*volleyv1.Finding {
+	r := &report{late: l.doc.report.late}
+	sendShellVariables(r, l.recorder.o, l.Spec, l.doc.root, l.recorder.texts)
+	return r.warnings
+}
+
+// sendShellVariables is for tasks that do not get the submitter's shell. With a default in place of a variable, one would
+// succeed with other settings than by hand. So the settings that the job's code reads are passed as with `passEnv`.
+func sendShellVariables(r *report, o Options, spec *volleyv1.JobSpec, root *node, texts []programText) {
+	if hasVariable(spec, sbatch.EnvSecret) || inheritsThisShell(o, spec) {
+		return
+	}
+	if wantsShellEnv(root) && spec.GetContainer() == nil {
+		for _, name := range listSettingsToSend(o, spec, root, texts) {
+			value, _ := o.Getenv(name)
+			spec.Env = append(spec.Env, &volleyv1.EnvVar{Name: name, Value: r.late.escape(sharding.EscapeTemplate(value))})
+			if records := spec.GetDeferred().GetRecords(); records != nil {
+				records.LiteralEnv = append(records.LiteralEnv, name)
+			}
+		}
+	}
+	warnOfUnsentVariables(r, o, spec, root, texts)
+}
+
+// listSettingsToSend leaves out what only libraries read, which often describes the machine, as NCCL_SOCKET_IFNAME does.
+func listSettingsToSend(o Options, spec *volleyv1.JobSpec, root *node, texts []programText) (names []string) {
+	for _, name := range listUnnamedVariables(o, spec) {
+		reader, isSet := findVariableUse(name, texts)
+		isRead := reader != "" && !isSet && !isMadeByPython(texts[0].text)
+		value, _ := o.Getenv(name)
+		if (isRead || isListedInShellEnv(root, name)) && isPortableSetting(name, value) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// isPortableSetting is false for a secret, and for what means something else on another machine, as $SCRATCH does.
+func isPortableSetting(name, value string) bool {
+	isStorable := utf8.ValidString(value) && len(value) <= maxVariable
+	isOfThisMachine := !shellenv.CanCount(name) || slices.ContainsFunc(filepath.SplitList(value), filepath.IsAbs)
+	return isStorable && !isOfThisMachine && !secretvar.IsSecret(name, value)
+}
+
 // warnOfUnsentVariables names the submitter's variables that the job's code or its libraries seem to read, and
-// that tasks do not get. With a default in their place, a task would succeed with other settings than by hand.
+// that tasks do not get.
 func warnOfUnsentVariables(r *report, o Options, spec *volleyv1.JobSpec, root *node, texts []programText) {
 	names, described := findUnsentVariables(o, spec, texts)
-	if len(names) == 0 || hasVariable(spec, sbatch.EnvSecret) || inheritsThisShell(o, spec) {
+	if len(names) == 0 {
 		return
 	}
 	var keys []string
@@ -87,10 +136,7 @@ func isMadeByPython(command string) bool {
 func findUnsentVariables(o Options, spec *volleyv1.JobSpec, texts []programText) (names, described []string) {
 	// The Python package passes what the code of a function reads, and so does its launcher for Hydra.
 	isFromPython := isMadeByPython(texts[0].text)
-	unsent := slices.DeleteFunc(shellVariables(o), func(name string) bool {
-		isOfGroup := func(g *volleyv1.NodeGroup) bool { return hasVariable(&volleyv1.JobSpec{Env: g.GetEnv()}, name) }
-		return hasVariable(spec, name) || launchVariableRE.MatchString(name) || slices.ContainsFunc(spec.GetMultiNode().GetGroups(), isOfGroup)
-	})
+	unsent := listUnnamedVariables(o, spec)
 	readers := libraryReaders(unsent, texts)
 	for _, name := range unsent {
 		file, isSet := findVariableUse(name, texts)
@@ -103,6 +149,14 @@ func findUnsentVariables(o Options, spec *volleyv1.JobSpec, texts []programText)
 		}
 	}
 	return names, described
+}
+
+// listUnnamedVariables returns those of the shell that neither the job nor a launcher sets.
+func listUnnamedVariables(o Options, spec *volleyv1.JobSpec) []string {
+	return slices.DeleteFunc(shellVariables(o), func(name string) bool {
+		isOfGroup := func(g *volleyv1.NodeGroup) bool { return hasVariable(&volleyv1.JobSpec{Env: g.GetEnv()}, name) }
+		return hasVariable(spec, name) || launchVariableRE.MatchString(name) || slices.ContainsFunc(spec.GetMultiNode().GetGroups(), isOfGroup)
+	})
 }
 
 // programLocation is that of the key that says what a job runs.

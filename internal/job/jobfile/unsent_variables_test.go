@@ -117,7 +117,7 @@ func TestDroppedFalseIsNamed(t *testing.T) {
 	t.Parallel()
 	const both, offer = "{params: {use-amp: [true, false]}}", "{args:negatable} passes --no-use-amp"
 	for _, tt := range []struct{ placeholder, sweep, program, want string }{
-		{"args", both, `p.add_argument("--use-amp", action=BooleanOptionalAction)`, offer},
+		{"args", both, `p.add_argument("--use-amp", action=BooleanOptionalAction)`, ""},
 		{"args", both, `p.add_argument('--use-amp', action='store_true')`, ""},
 		{"args", both, `p.add_argument("--use-amp", action="store_true", default=True)`, offer},
 		{"args", "{sampler: list, points: [{n: 1, use-amp: false}]}", "", offer},

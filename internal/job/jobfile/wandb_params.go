@@ -208,5 +208,20 @@ func asPyYAML(n *node) *node {
 	case strings.IndexByte(word, '_') > 0 && isFloat(strings.ReplaceAll(strings.TrimPrefix(word, "-"), "_", "")):
 		n.resolve(strings.ReplaceAll(word, "_", ""))
 	}
+	respellAsAgent(n)
 	return n
+}
+
+// respellAsAgent spells a number or boolean as programs get it from W&B's agent, which keeps only the value: 1e-4 is 0.0001.
+func respellAsAgent(n *node) {
+	switch integer, isWhole := n.int64(); {
+	case n.kind == kindBool:
+		n.text = strings.ToLower(n.text)
+	case n.kind == kindInt && isWhole && sharding.WrittenNumber(n.text) == "":
+		n.text = sharding.IntValue(integer).String()
+	case n.kind == kindFloat && !math.IsInf(n.f, 0) && strings.ContainsAny(n.text, "eE"):
+		n.text = sharding.FloatValue(n.f).String()
+	case n.kind == kindFloat:
+		n.text = strings.TrimPrefix(n.text, "+")
+	}
 }

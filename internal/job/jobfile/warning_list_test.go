@@ -45,7 +45,6 @@ func TestKindsOfWarnings(t *testing.T) {
 		{kind: finding.LookalikeCharacter, job: "run: echo “a”"},
 		{kind: finding.PlaceholderNotReplaced, job: "run: echo Ref::a"},
 		{kind: finding.VariableNotExpanded, job: "run: echo ${a}\nsweep: {params: {a: [1]}}"},
-		{kind: finding.OtherFileUsed, job: "command: [train]", files: files{"train*": ""}},
 		{kind: finding.VariablesNotSent, job: "run: echo $A_TOKEN\nshellEnv: false", o: withToken},
 		{kind: finding.VariablesSentAsSecrets, job: "run: a\npassEnv: [A_*]", o: withToken},
 		{kind: finding.GPUVariableReplaced, job: "run: a\nenv: {CUDA_VISIBLE_DEVICES: '0'}"},
@@ -53,6 +52,7 @@ func TestKindsOfWarnings(t *testing.T) {
 		{kind: finding.LauncherConflict, job: "run: torchrun --standalone a.py\nmultiNode: {nodes: 2}"},
 		{kind: finding.RankVariableIgnored, job: "run: a\nmultiNode: {nodes: 2}\nenv: {MASTER_ADDR: a}"},
 		{kind: finding.ParameterUnused, job: "run: a\nsweep: {params: {a: [1]}}"},
+		{kind: finding.ParametersNotRead, job: "run: sh a.sh {a}\nsweep: {params: {a: [1, 2]}}", files: files{"a.sh": "true\n"}},
 		{kind: finding.ParametersCoupled, job: "run: a\nsweep: {config: c.yaml, params: {a: [2]}}", files: files{"c.yaml": "a: &x 1\nb: *x\n"}},
 		{kind: finding.RangeMisread, job: "program: a.py\nmethod: random\nparameters: {a: {distribution: log_uniform, min: 0.001, max: 1}}"},
 		{kind: finding.WandbKeyDiffers, job: "program: a.py\nmethod: random\nparameters: {a: {min: 0.1, max: 0.9}}"},
@@ -117,19 +117,21 @@ func TestKeysSettleWarningsOfTables(t *testing.T) {
 
 func TestDroppedFalseIsCertainOrNot(t *testing.T) {
 	t.Parallel()
-	for program, kind := range map[string]*finding.Kind{
-		``: finding.FalseNotPassed,
-		`p.add_argument("--use-amp", action=BooleanOptionalAction, default=True)`:        finding.FalseNotPassed,
-		`p.add_argument("--use-amp", action="store_true"); p.set_defaults(use_amp=True)`: finding.FalseNotPassed,
-		`@click.option("--use-amp/--no-use-amp", default=True)`:                          finding.FalseNotPassed,
-		`def main(use_amp: bool = typer.Option(True)): pass`:                             finding.FalseNotPassed,
-		`flags.DEFINE_bool("use_amp", True, "")`:                                         finding.FalseNotPassed,
-		`p.add_argument("--use-amp", action="store_true"); p.set_defaults(func=train)`:   finding.FalseLeftToDefault,
-		`def main(use_amp: bool = False): pass`:                                          finding.FalseLeftToDefault,
-		`amp = "--use-amp" in sys.argv`:                                                  finding.FalseLeftToDefault,
+	for program, isLost := range map[string]bool{
+		``: true,
+		`p.add_argument("--use-amp", action=BooleanOptionalAction, default=True)`:        true,
+		`p.add_argument("--use-amp", action="store_true"); p.set_defaults(use_amp=True)`: true,
+		`@click.option("--use-amp/--no-use-amp", default=True)`:                          true,
+		`def main(use_amp: bool = typer.Option(True)): pass`:                             true,
+		`flags.DEFINE_bool("use_amp", True, "")`:                                         true,
+		`p.add_argument("--use-amp", action="store_true"); p.set_defaults(func=train)`:   false,
+		`def main(use_amp: bool = False): pass`:                                          false,
+		`amp = "--use-amp" in sys.argv`:                                                  false,
 	} {
 		l := loadIn(t, tree(t, files{"train.py": program}), "run: python3 train.py {args}\nsweep: {params: {use-amp: [true, false]}}", Options{})
-		t.Run(program, func(t *testing.T) { findingtest.WantKind(t, kind, l.Warnings...) })
+		if got := finding.FalseNotPassed.IsIn(l.Warnings); got != isLost {
+			t.Errorf("%s: %v", program, l.Warnings)
+		}
 	}
 }
 

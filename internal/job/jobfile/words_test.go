@@ -12,6 +12,7 @@ import (
 func TestPlaceholdersThatMakeWords(t *testing.T) {
 	t.Parallel()
 	const sweep = "\nsweep: {params: {a.b: [1, null]}}"
+	const oneValue = "\nsweep: {params: {a.b: [1]}}"             // with several, a command that gets none is refused
 	for _, tt := range []struct{ file, run, diagnostic string }{ // run is empty if the file is refused
 		{file: "run: echo {args}; echo {args:hydra} {a.b:words}" + sweep, run: "echo {args!:argparse}; echo {args!:hydra} {a_b!:words}"},
 		{file: "run: echo {args}\nsweep: {sampler: file, file: d.jsonl}", run: "echo {args!:argparse}"},
@@ -19,9 +20,9 @@ func TestPlaceholdersThatMakeWords(t *testing.T) {
 		{file: "run: echo {args}\nsweep: {params: {args: [a b]}}", run: "echo {args}"},
 		{file: "run: echo {{args}} ${args} {a.b}" + sweep, run: "echo {{args}} ${args} {a_b}"},
 		{file: `run: "#!/usr/bin/env python3\nf'{args}' # VOLLEY_PARAMS"` + sweep, run: "#!/usr/bin/env python3\nf'{args}' # VOLLEY_PARAMS"},
-		{file: "run: echo d={a.b:words}" + sweep, run: "echo d={a.b:words}", diagnostic: "must stand alone"},
-		{file: "run: echo {args:hidra}" + sweep, run: "echo {args:hidra}", diagnostic: "argparse, hydra and words"},
-		{file: "run: echo {amp:argparse}" + sweep, run: "echo {amp:argparse}", diagnostic: "no placeholder {amp}"},
+		{file: "run: echo d={a.b:words}" + oneValue, run: "echo d={a.b:words}", diagnostic: "must stand alone"},
+		{file: "run: echo {args:hidra}" + oneValue, run: "echo {args:hidra}", diagnostic: "argparse, hydra and words"},
+		{file: "run: echo {amp:argparse}" + oneValue, run: "echo {amp:argparse}", diagnostic: "no placeholder {amp}"},
 		{file: `run: echo " {args} "` + sweep, diagnostic: "must stand alone"},
 		{file: "run: echo x{args}" + sweep, diagnostic: "must stand alone"},
 		{file: "command: [sh, -c, 'echo {args}']" + sweep, diagnostic: "must stand alone"},

@@ -22,16 +22,10 @@ var (
 		Meaning:  "A `$NAME` stands where no shell reads it, or where a parameter was probably meant.",
 		Remedy:   "write the placeholder or the whole value",
 	})
-	OtherFileUsed = define(topicJobFiles, &Kind{
-		Name:     "other-file-used",
-		Severity: Warning,
-		Meaning:  "The command names one of your files, but tasks look for that name in another place.",
-		Remedy:   "write the path as tasks see it",
-	})
 	VariablesNotSent = define(topicJobFiles, &Kind{
 		Name:           "variables-not-sent",
 		Severity:       Warning,
-		Meaning:        "The program seems to read variables of your shell that tasks do not get.",
+		Meaning:        "The program seems to read variables of your shell that only you can decide to send: secrets, paths of this machine, or any for an image.",
 		Remedy:         "name them in `passEnv`, or in `secrets`",
 		CommandRemedy:  "add --env NAME, or --secret NAME for a token or a key",
 		FunctionRemedy: `add passEnv=["NAME"], or secrets=["NAME"] for a token or a key`,

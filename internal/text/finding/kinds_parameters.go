@@ -11,12 +11,12 @@ var (
 		Remedy:   "{<placeholder>:negatable} passes --no-<option>, and {<placeholder>:explicit} passes --<option>=False; write null in place of false to leave the option out",
 		Default:  Fail,
 	})
-	FalseLeftToDefault = define(topicJobFiles, &Kind{
-		Name:     "false-left-to-default",
+	ParametersNotRead = define(topicJobFiles, &Kind{
+		Name:     "parameters-not-read",
 		Severity: Warning,
 		Default:  Fail,
-		Meaning:  "`{args}` passes nothing for `false`. The job's code has the option, but Volley cannot tell its default.",
-		Remedy:   "{<placeholder>:negatable} passes --no-<option>, and {<placeholder>:explicit} passes --<option>=False; write null in place of false to leave the option out",
+		Meaning:  "The command of a sweep is a shell script that uses neither its arguments nor Volley's variables, so all points would do the same.",
+		Remedy:   `hand the values on: with "$@" after the program in a script file, or with placeholders in a shell line`,
 	})
 	ParameterUnused = define(topicJobFiles, &Kind{
 		Name:     "parameter-unused",
