@@ -13,7 +13,6 @@ import (
 	"unicode/utf16"
 
 	"github.com/volley-batch/volley/internal/data/results"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // wide is text as Windows PowerShell redirects it.
@@ -71,9 +70,9 @@ func TestParse(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			for kind, read := range map[string]func() (*results.Object, *volleyv1.Finding, error){
-				"at once": func() (*results.Object, *volleyv1.Finding, error) { return results.Parse([]byte(tc.in)) },
-				"by bytes": func() (*results.Object, *volleyv1.Finding, error) {
+			for kind, read := range map[string]func() (*results.Object, results.Remarks, error){
+				"at once": func() (*results.Object, results.Remarks, error) { return results.Parse([]byte(tc.in)) },
+				"by bytes": func() (*results.Object, results.Remarks, error) {
 					return results.Read(io.MultiReader(strings.NewReader(tc.in[:min(4, len(tc.in))]), iotest.OneByteReader(strings.NewReader(tc.in[min(4, len(tc.in)):]))))
 				},
 			} {
@@ -230,7 +229,7 @@ func FuzzParse(f *testing.F) {
 		if len(out) > o.Size() {
 			t.Fatalf("%d bytes, said to have at most %d", len(out), o.Size())
 		}
-		isPlain := remarks == nil && !bytes.Contains(b, []byte(`\`)) && len(b) < 1<<10
+		isPlain := remarks.Text == "" && !bytes.Contains(b, []byte(`\`)) && len(b) < 1<<10
 		if json.Unmarshal(b, &want) == nil && isPlain {
 			x, _ := json.Marshal(want)
 			y, _ := json.Marshal(got)

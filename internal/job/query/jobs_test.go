@@ -31,7 +31,7 @@ func reusedTask(task *volleyv1.Child, from string, newIndex uint64) *volleyv1.Ch
 }
 
 func jobRows(id, name string, metric *volleyv1.Metric, tasks ...*volleyv1.Child) JobRows {
-	return JobRows{&volleyv1.Job{Id: id, Name: name, Metric: metric}, func(yield func(*volleyv1.Child, error) bool) {
+	return JobRows{Job: &volleyv1.Job{Id: id, Name: name, Metric: metric}, Rows: func(yield func(*volleyv1.Child, error) bool) {
 		for _, task := range tasks {
 			if !yield(proto.CloneOf(task), nil) {
 				return
@@ -155,7 +155,7 @@ func historiesOf(t *testing.T, tasks ...[]float64) *Table {
 		task.Metric = &numbers[len(numbers)-1]
 		list = append(list, &volleyv1.ListHistoriesResponse{Task: task, Series: []*volleyv1.MetricSeries{series}})
 	}
-	return loadJobs(t, export.Records, JobRows{&volleyv1.Job{Id: "1", Metric: lowestLoss}, HistoryRows(render.Slice(list))})
+	return loadJobs(t, export.Records, JobRows{Job: &volleyv1.Job{Id: "1", Metric: lowestLoss}, Rows: HistoryRows(render.Slice(list))})
 }
 
 func TestMeanCurve(t *testing.T) {
