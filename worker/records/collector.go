@@ -282,9 +282,6 @@ func (c *Collector) takeRows(origin string, withErrors bool, how Ending, orderKn
 	}
 	sum.OrderRefuted = sum.OrderRefuted || refuted
 	sum.addRemark(warnings...)
-	if p.row.sawNonFinite {
-		sum.addRemark(finding.ValueNotFinite.New(origin, origin+": NaN or an infinite number is left out"))
-	}
 	// Without a count to check, a line that was left out may have shifted the rows after it.
 	useOrder := !refuted && orderKnown && (how == Succeeded || !c.proc.DistrustOrder && p.leftOut == 0 && p.doubts == 0)
 	// No later process of the task would notice that the program has passed over a record, so the records run again.

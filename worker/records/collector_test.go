@@ -68,7 +68,7 @@ func TestRowsOfAFile(t *testing.T) {
 		{name: "too many", file: `{}|{}|{}|{}|{}|`, want: `- - -`, remark: "more rows than the 3 records"},
 		{name: "several for one record", file: `{"id":0,"v":1}|{"id":0,"v":2}|{"id":1}|`, want: `{"id":0,"v":2} {"id":1} -`, remark: "only one can be kept"},
 		{name: "BOM, CRLF, blank lines, no last newline", file: "\ufeff{\"v\":1}\r|\r| {\"v\":2}\r||{\"v\":3}", want: `{"v":1} {"v":2} {"v":3}`},
-		{name: "NaN and Latin-1", file: `{"id":0,"v":[NaN,-Infinity,"NaN"]}|{"id":1,"v":"` + "\xe9" + `"}|`, want: `{"id":0,"v":[null,null,"NaN"]} {"id":1,"v":"` + "\ufffd" + `"} -`, remark: "NaN or an infinite number is left out"},
+		{name: "NaN and Latin-1", file: `{"id":0,"v":[NaN,-Infinity,"NaN"]}|{"id":1,"v":"` + "\xe9" + `"}|`, want: `{"id":0,"v":[null,null,"NaN"]} {"id":1,"v":"` + "\ufffd" + `"} -`},
 		{name: "error is a column", file: `{"id":0,"error":"x"}|`, want: `{"id":0,"error":"x"} - -`},
 		{name: "errors", proc: Process{ErrorsInFile: true}, file: `{"error":"x"}|{"error":{"type":"KeyError","message":"k"}}|{"error":""}|`, want: `!x !KeyError: k {"error":""}`},
 		{name: "half a line", how: Failed, file: `{"v":1}|{"v":`, want: `{"v":1} - -`},
@@ -93,8 +93,7 @@ func TestRowsOfAFile(t *testing.T) {
 			if got := strings.Join(sum.Remarks, "; "); !strings.Contains(got, tc.remark) || tc.remark == "" && got != "" {
 				t.Errorf("remarks %q, want %q", got, tc.remark)
 			}
-			// A row with NaN gets a remark, and is recorded all the same.
-			if want := tc.how == Succeeded && (tc.remark == "" || strings.Contains(tc.remark, "NaN")); sum.FileRecorded != want {
+			if want := tc.how == Succeeded && tc.remark == ""; sum.FileRecorded != want {
 				t.Errorf("FileRecorded is %v", sum.FileRecorded)
 			}
 		})

@@ -28,8 +28,6 @@ type object struct {
 	text    []byte
 	members []member
 	buf     []byte // for a text that had to be changed
-	// sawNonFinite: some line so far had NaN or Infinity.
-	sawNonFinite bool
 }
 
 // parse reads a line that a program wrote. NaN and Infinity, which Python writes, become null, and invalid
@@ -46,7 +44,7 @@ func (o *object) parse(line []byte) error {
 		return errNoObject
 	}
 	if hasNonFinite {
-		o.buf, o.sawNonFinite = jsonscan.AppendFinite(o.buf[:0], line), true
+		o.buf = jsonscan.AppendFinite(o.buf[:0], line)
 		o.split(o.buf)
 	}
 	if bytes.IndexByte(o.text, '\r') >= 0 { // in valid JSON it is only space, but some readers end a line there

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 
 	"github.com/volley-batch/volley/internal/data/rows"
-	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -297,7 +296,4 @@ func (q *Queue) recordRow(offset uint64, a *answer) {
 		return
 	}
 	q.records.Done(offset, a.row)
-	if a.nonFinite != nil && q.warning == nil {
-		q.warning = finding.ValueNotFinite.New(*a.nonFinite, `"`+*a.nonFinite+`" is NaN or infinite in a row, and is left out`)
-	}
 }

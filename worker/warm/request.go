@@ -34,8 +34,6 @@ type answer struct {
 	row []byte // a JSON object; nil: none
 	// failure is the JSON value that says why the record failed; nil: it is done.
 	failure []byte
-	// nonFinite is the first key whose value had NaN or an infinite number, and now has null; nil: there is none.
-	nonFinite *string
 }
 
 // parseRow reads an object or null. A row whose "error" is an object, or a string that is not empty, says
@@ -44,27 +42,11 @@ func (a *answer) parseRow(s *scanner) bool {
 	if s.Peek() != '{' {
 		return bytes.HasPrefix(s.Text[s.At:], []byte("null")) && s.Literal("null") || s.Fail("a row, which is an object or null,")
 	}
-	start := s.At
 	row, e, ok := s.row()
-	if ok && s.NonFinite > 0 {
-		a.nonFinite = new(nonFiniteKey(s.Text[start:s.At]))
-	}
 	if a.row = row; len(e) > 0 && (e[0] == '{' || e[0] == '"' && len(e) > 2) {
 		a.failure = e
 	}
 	return ok
-}
-
-// nonFiniteKey returns the first key of a row whose value has NaN or an infinite number.
-func nonFiniteKey(row []byte) (name string) {
-	var s scanner
-	s.eachMember(row, func(key, _ []byte) bool {
-		if s.NonFinite > 0 {
-			name = text.Clip(string(key), 60)
-		}
-		return s.NonFinite == 0
-	})
-	return name
 }
 
 // message returns the failure as text: a string as it is, and an object by its "type" and "message".

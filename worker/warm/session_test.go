@@ -18,7 +18,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -149,9 +148,6 @@ func TestProgramServesTwoTasks(t *testing.T) {
 	other.want(`{"first":14,"records":[{"n":7}]}`)
 	other.say(`{"done": [[11, null, {"type": "KeyError", "message": "x", "trace": "…"}], [13, {"error": "bad"}], [14, {"error": ""}, null]]}`)
 	p.finish()
-	if got := finding.Sentence(q.Finding()); !strings.HasPrefix(got, `"loss" is NaN`) {
-		t.Errorf("warning %q", got)
-	}
 	if diff := cmp.Diff([]string{"1 failed: KeyError: x", "5 failed: bad", `7 {"error": ""}`}, f.flushed[3:]); diff != "" {
 		t.Errorf("flushed (-want +got):\n%s", diff)
 	}

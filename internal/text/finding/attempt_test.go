@@ -13,7 +13,7 @@ func TestAddToAttempt(t *testing.T) {
 	t.Parallel()
 	list := make([]*volleyv1.Finding, 0, 100)
 	for i := range 20 {
-		list = AddToAttempt(list, nil, ValueNotKept.New("", strconv.Itoa(i/2)))
+		list = AddToAttempt(list, nil, MetricNotNumber.New("", strconv.Itoa(i/2)))
 	}
 	changed := AddToAttempt(list, InputChanged.New("", "changed"))
 	busy := AddToAttempt(list, GPUBusy.New("", "busy"))

@@ -77,13 +77,6 @@ var (
 		PythonRemedy:   "raise sweep.points to search on, or use fresh=True",
 		Separator:      ": ",
 	})
-	CurvesOfOldMetric = define(topicEarlierResults, &Kind{
-		Name:      "curves-of-old-metric",
-		Severity:  Info,
-		Meaning:   "Tasks that resume from an earlier job keep the curves of its metric up to their checkpoints.",
-		Remedy:    "when they have ended, run the job once more, which only applies the new metric to their earlier logs and files",
-		Separator: ": ",
-	})
 	MetricChangeNotApplied = define(topicEarlierResults, &Kind{
 		Name:     "metric-change-not-applied",
 		Severity: Critical,

@@ -8,21 +8,9 @@ var (
 		Name:      "results-not-read",
 		Severity:  Warning,
 		Default:   Fail,
-		Meaning:   "A task has written results or rows that cannot be parsed, or to a place from which they are not read.",
+		Meaning:   "A task's metric, row or report is lost: what it has written cannot be parsed, is too large, or is in a place from which it is not read.",
 		Remedy:    "write to the file $VOLLEY_RESULTS_JSON",
 		Separator: ": ",
-	})
-	ValueNotKept = define(topicResults, &Kind{
-		Name:     "value-not-kept",
-		Severity: Warning,
-		Default:  Fail,
-		Meaning:  "A reported value is too large, is no valid JSON, or is replaced by a later one.",
-		Remedy:   "write large values to a separate file",
-	})
-	ValueNotFinite = define(topicResults, &Kind{
-		Name:     "value-not-finite",
-		Severity: Warning,
-		Meaning:  "A result or a row has NaN or an infinite number, which is left out.",
 	})
 	MetricNotNumber = define(topicResults, &Kind{
 		Name:     "metric-not-number",

@@ -61,11 +61,4 @@ var (
 		Remedy:    "choose a shared folder or s3://",
 		Separator: ": ",
 	})
-	TableNotWritten = define(topicResults, &Kind{
-		Name:      "table-not-written",
-		Severity:  Warning,
-		Meaning:   "The job's rows are kept, but could not be written to its table.",
-		Remedy:    "`volley get <job> --restore` does, on the machine with the folder",
-		Separator: ": ",
-	})
 )
