@@ -23,7 +23,8 @@ var (
 	// argumentNameRE matches the parameters of a shell that hold its arguments.
 	argumentNameRE = lazyregexp.New(`^([1-9]\d*|[@*#]|BASH_ARG[VC]|argv)$`)
 	// setupFileRE matches the files that scripts source only for their environment.
-	setupFileRE = lazyregexp.New(`(^|/)(activate|conda\.sh|\.bashrc|\.?(bash_)?profile|\.env)$`)
+	setupFileRE     = lazyregexp.New(`(^|/)(activate|conda\.sh|\.bashrc|\.?(bash_)?profile|\.env)$`)
+	changesFolderRE = lazyregexp.New(`\b(cd|pushd)\s`)
 )
 
 // checkParametersAreRead finds a sweep whose command is a shell script that cannot learn the values, so that all points
