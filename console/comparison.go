@@ -130,7 +130,8 @@ func (c *comparison) loadTasks() (err error) {
 		return errTooManyRows(c.request, maxQueriedRows, strings.Join(c.jobIDs(), " "))
 	}
 	if c.IsMerged() && len(c.Jobs) > 1 {
-		if c.experiments, err = c.client.GroupJobs(c.Context(), c.jobIDs()); err != nil {
+		c.experiments, err = c.client.GroupJobs(c.Context(), c.jobIDs())
+		if err != nil {
 			return err
 		}
 	}

@@ -131,7 +131,8 @@ func appendLower(to, text []byte) []byte {
 
 // measureBar returns the bytes of the lines and blocks of a progress bar (U+2500 to U+25FF) with which a text begins.
 func measureBar(text []byte) (length int) {
-	const mask, bar = 0xc0fcff, 0x8094e2 // three bytes of UTF-8, the first lowest
+	const bar = 0x8094e2 // U+2500 in UTF-8, with the first byte lowest
+	const mask = 0xc0fcff
 	for length+4 <= len(text) && binary.LittleEndian.Uint32(text[length:])&mask == bar {
 		length += 3
 	}

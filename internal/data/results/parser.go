@@ -386,9 +386,10 @@ func (p *parser) addRemark(flaw flaw, name, what string) {
 	if name != "" {
 		r.text = quote(name) + " " + what
 	}
+	isFirstLoss := r.isLoss() && !slices.ContainsFunc(p.remarks, remark.isLoss)
 	switch {
 	case slices.Contains(p.remarks, r):
-	case len(p.remarks) < most, r.isLoss() && !slices.ContainsFunc(p.remarks, remark.isLoss):
+	case len(p.remarks) < most, isFirstLoss:
 		p.remarks = append(p.remarks, r)
 	default:
 		p.dropped = true

@@ -36,7 +36,7 @@ var (
 		Name:           "stop-without-metric",
 		Severity:       Warning,
 		Meaning:        "A task has reported no metric while it ran, so `stop` could not end it early.",
-		Remedy:         "write it to VOLLEY_SOCKET, or set metric.pattern",
+		Remedy:         "print it after each epoch, or write it to VOLLEY_SOCKET",
 		FunctionRemedy: "call volley.report(step, NAME=value) in the task",
 		Separator:      ": ",
 	})
