@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
+	"github.com/volley-batch/volley/internal/text/shellscript"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -21,7 +22,9 @@ func LedgerNameOf(spec *volleyv1.JobSpec) string {
 	if !spec.GetSpace().GetMap().GetPlacesFiles() {
 		return spec.GetName()
 	}
-	command := spec.GetRun() + strings.Join(spec.GetCommand(), "\x00")
+	// A line keeps its ledger whether or not it stops at a failed command.
+	run := strings.Replace(shellscript.WithoutChecksMark(spec.GetRun()), shellscript.Errexit, "", 1)
+	command := run + strings.Join(spec.GetCommand(), "\x00")
 	return spec.GetName() + "\x00" + placeholderRE.ReplaceAllString(command, "")
 }
 
