@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
-	"github.com/volley-batch/volley/internal/text/finding"
 	"github.com/volley-batch/volley/internal/text/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
