@@ -184,8 +184,9 @@ def test_without_renewal_the_failure_names_the_answer(api, style):
     labels, printed = run_project(api, style, retries=0 if style == "async" else 1, KEYS={"renewAnswers": False})
     assert labels < 5
     assert api.list_paid_twice() == []
-    commands = set(re.findall(r"`volley (limit forget llm \w+)`", printed))
-    assert len(commands) == 1, printed
+    failures = call("results", "1", "--failed", "-o", "json").decode()
+    commands = set(re.findall(r"`volley (limit forget llm \w+)`", failures))
+    assert len(commands) == 1, failures
     assert b"forgot answer" in call(*commands.pop().split())
     labels, printed = run_project(api, style, retries=0, KEYS={"renewAnswers": False})
     assert (labels, api.list_paid_twice()) == (5, ["text 3"]), printed
