@@ -3781,8 +3781,8 @@ type Value struct {
 	//	*Value_DoubleValue
 	//	*Value_BoolValue
 	Kind isValue_Kind `protobuf_oneof:"kind"`
-	// The original spelling of a number that would otherwise lose digits: 3.10,
-	// 007; in a table also 1e-4 and True. Commands get it in place of the value,
+	// The spelling of a number or boolean that is not the default one: 3.10,
+	// 007, 1e-4 and True. Commands get it in place of the value,
 	// which it must equal. Empty: the default format.
 	Text string `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`
 	// With string_value: that is a JSON list, object or null, and stays one in
