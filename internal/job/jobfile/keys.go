@@ -244,7 +244,7 @@ var jobFields = []field[jobSpec]{
 		doc: "Hides kinds of warnings, or makes them errors. `all` stands for the kinds that are not named, except for those that are errors by default. `{ignore: [KIND, KIND]}` works too. See docs/reference/warnings.md.",
 	},
 	{
-		key: "sbatch", typ: "true | false", def: "true for a script with #SBATCH lines, or a command that calls srun", example: "sbatch: false",
+		key: "sbatch", typ: "true | false", def: "true for a script with #SBATCH lines, or a call of srun", example: "sbatch: false",
 		doc:  "In a pool of Slurm, tasks get what sbatch gives: your variables, this folder, the real job id and srun. See docs/reference/batch-scripts.md#share-allocations-between-tasks.",
 		read: func(d *decoder, n *node, path string, _ jobSpec) { d.boolean(n, path) }, // for newSbatchLoader
 	},

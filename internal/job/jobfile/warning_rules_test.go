@@ -22,14 +22,16 @@ func formatRules(spec jobSpec) string {
 	return fmt.Sprint(ownOf(rules.GetIgnore(), finding.Ignore), ownOf(rules.GetWarn(), finding.Warn), ownOf(rules.GetError(), finding.Fail))
 }
 
-func TestRuleForAllKindsReplacesTheDefaultsButOne(t *testing.T) {
+func TestRuleForAllKindsAllowsNoError(t *testing.T) {
 	t.Parallel()
 	file, err := parse("job.yaml", []byte("run: a\nwarnings: ignore"), Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := file.Spec.GetWarningRules().GetError(); !slices.Equal(got, []string{finding.DefaultsRepeatPaidWork.Name}) {
-		t.Errorf("the errors are %v", got)
+	for _, kind := range finding.Kinds() {
+		if got := finding.ActionFor(file.Spec.GetWarningRules(), kind.New("", "")); (got == finding.Fail) != (kind.Default == finding.Fail) {
+			t.Errorf("the rule for %s is %s", kind.Name, got)
+		}
 	}
 }
 
