@@ -72,6 +72,7 @@ func bashismHint(spec *volleyv1.JobSpec, output string) string {
 
 var (
 	failedStageRE = lazyregexp.New(`(?m)^` + regexp.QuoteMeta(shellscript.NotePrefix) + `(.* before a pipe)$`)
+	lastCommandRE = lazyregexp.New(`(?m)^` + regexp.QuoteMeta(shellscript.NotePrefix) + `(.*)` + shellscript.EndsScript + `$`)
 	// explainsItselfRE matches a script that ends on purpose, and output that has an error.
 	explainsItselfRE = lazyregexp.New(`(?i)\bexit\b|\bkill|error|exception|fail|fatal|not found|no such|denied|cannot|can't|usage|panic`)
 )
@@ -82,9 +83,14 @@ func errexitHint(spec *volleyv1.JobSpec, output string) string {
 	if m := failedStageRE.FindStringSubmatch(output); m != nil {
 		return m[1] + ": write `{ COMMAND || true; }`" + remedy
 	}
+	named := ""
+	if m := lastCommandRE.FindStringSubmatch(output); m != nil {
+		named = m[1] + ", and "
+		output = strings.ReplaceAll(output, m[0], "")
+	}
 	script := spec.GetRun() + strings.Join(spec.GetCommand(), " ")
 	if strings.Contains(script, shellscript.Errexit) && !explainsItselfRE.MatchString(script+output) {
-		return "the script stops at the first command that fails: write `COMMAND || true`" + remedy
+		return named + "the script stops at the first command that fails: write `COMMAND || true`" + remedy
 	}
 	return ""
 }

@@ -13,9 +13,12 @@
 // short by it, whatever status it gives for that. A pipeline is left alone where the checks would change what the
 // script means (needsCheck in pipeline.go).
 //
-// A command in the background counts at the next bare `wait`, or at the script's end if it has ended by then. A script that
-// kills processes, sets traps or waits for single ones looks after them itself.
+// A command before `&&` becomes the last of its list, so that `set -e` holds for it, unless it is a test (questions.go).
+// Where the `set -e` is not the script's own, it does not hold for a search that finds nothing, or a status that the script handles.
 //
-// Only the text itself is changed, and no script that it calls. All functions are safe for concurrent use, and only
+// A command in the background counts at the next bare `wait`, or at the script's end if it has ended by then. A script that
+// kills processes, traps only signals or waits for single ones looks after them itself.
+//
+// Only the text itself is changed, with that of an inner `sh -c`, and no file that it calls. All functions are safe for concurrent use, and only
 // [FindBackground] reads files.
 package shellscript

@@ -16,6 +16,8 @@ const (
 	Errexit = "set -e; "
 	// checksMark follows it in a script that needs WithChecks.
 	checksMark = "volley_checks=1; "
+	// excusesMark takes its place where that `set -e` is not the script's own, and would stop it at what is no failure.
+	excusesMark = "volley_checks=2; "
 )
 
 // What this file makes of a script is part of a job's identity: another rule would run finished tasks again.
@@ -41,9 +43,8 @@ func WithErrexit(text string) string {
 	if choice == "" && !choosesAtOnce && mayGoOn {
 		added = Errexit
 	}
-	mayBeMarked := err == nil && !refusesErrexitRE.MatchString(choice) && !strings.Contains(text, checksMark)
-	if mayBeMarked && len(planChecks(text, file)) > 0 {
-		added += checksMark
+	if err == nil && !refusesErrexitRE.MatchString(choice) && WithoutChecksMark(text) == text {
+		added += chooseMark(text, file, added == Errexit)
 	}
 	if added == checksMark && strings.HasPrefix(text[at:], Errexit) {
 		at += len(Errexit)
@@ -51,11 +52,24 @@ func WithErrexit(text string) string {
 	return text[:at] + added + text[at:]
 }
 
+func chooseMark(text string, file *syntax.File, addsErrexit bool) string {
+	checks := len(planChecks(text, file, rules{checks: true}))
+	switch {
+	case addsErrexit && len(planChecks(text, file, rules{checks: true, excuses: true})) > checks:
+		return excusesMark
+	case checks > 0:
+		return checksMark
+	}
+	return ""
+}
+
 // Strict is WithErrexit and WithChecks, for a script that is not stored.
 func Strict(text string) string { return WithChecks(WithErrexit(text)) }
 
 // WithoutChecksMark undoes that part of WithErrexit.
-func WithoutChecksMark(text string) string { return strings.Replace(text, checksMark, "", 1) }
+func WithoutChecksMark(text string) string {
+	return strings.Replace(strings.Replace(text, checksMark, "", 1), excusesMark, "", 1)
+}
 
 // findErrexitChoice returns the text with which a script turns errexit on or off before anything can fail, or "". file may be nil.
 func findErrexitChoice(text string, file *syntax.File) string {

@@ -3,6 +3,7 @@
 package shellscript
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -22,19 +23,18 @@ const (
 	stageEnd = ` ) %[1]d>&-; { volley_status=$?; %[2]secho "%[3]d:$volley_status" >&%[1]d; } 2>/dev/null ) `
 	// awaitMore follows `head`. A writer that has nothing more to write then ends first, and its failure counts.
 	awaitMore = `head -c 1 >/dev/null; `
-	// pipelineEnd takes the descriptors for reports and for the output, the cases of the stages, and the number of the last.
+	// pipelineEnd takes the descriptors for reports and for the output, the cases of the stages, the number of the last,
+	// and what to do before the exit.
 	pipelineEnd = `; } %[1]d>&1 >&%[2]d %[2]d>&- | ( { set +ex; } 2>/dev/null; volley_ended=; volley_status=0; volley_failed=; ` +
 		`while IFS=: read -r volley_stage volley_code; do case $volley_stage:$volley_code:$volley_ended in %[3]sesac; ` +
 		`volley_ended=$volley_ended,$volley_stage,; done; case $volley_ended in *,%[4]d,*) ;; *) exit 137 ;; esac; ` +
 		`[ -z "$volley_failed" ] || echo "` + NotePrefix + `$volley_failed has failed with exit status $volley_status before a pipe" >&2; ` +
-		`exit "$volley_status" ); } %[2]d>&1 `
+		`%[5]sexit "$volley_status" ); } %[2]d>&1 `
+	// oneToTwo keeps the status 1 for the last stage.
+	oneToTwo = `case $volley_status:$volley_failed in 1:?*) exit 2 ;; esac; `
 )
 
 var (
-	// judgesPipelinesRE matches a script that has its own rule for pipelines.
-	judgesPipelinesRE = lazyregexp.New(`pipefail|PIPESTATUS|lastpipe`)
-	// searchRE matches the programs whose status 1 is an answer: nothing was found, or the files differ.
-	searchRE = lazyregexp.New(`^(\w*grep|rg|diff|cmp)$`)
 	// followsRE matches a writer that may end when its reader does, without writing again.
 	followsRE       = lazyregexp.New(`\btail\b|\s(-[fF]|--follow)\b`)
 	discardsErrorRE = lazyregexp.New(`2>\s*/dev/null`)
@@ -48,25 +48,33 @@ type pipeline struct {
 	// start is the offset of its first stage, or of the `time` before that, which is a program to some shells.
 	start int
 	// operators has the offsets of the pipes between the stages.
-	operators []int
-	// isTested says that the script asks for its status.
-	isTested, isInBackground bool
+	operators      []int
+	isInBackground bool
+	// reservesOne says that its status is 1 only if the search at its end has found nothing, and nothing has failed.
+	reservesOne bool
 }
 
-func planPipelineChecks(text string, file *syntax.File) (edits []edit) {
-	if !strings.Contains(text, "|") || judgesPipelinesRE.MatchString(text) {
-		return nil
+// setsPipelineOption reports whether a script has its own rule for pipelines.
+func setsPipelineOption(text string, file *syntax.File) bool {
+	if first, _, _ := strings.Cut(text, "\n"); strings.HasPrefix(first, "#!") && strings.Contains(first, "pipefail") {
+		return true
 	}
-	free := listFreeDescriptors(file)
-	if len(free) < 2 {
-		return nil
-	}
-	for _, p := range findPipelines(text, file) {
-		if p.needsCheck() {
-			edits = append(edits, p.planCheck(free[0], free[1])...)
+	for n := range syntax.Preorder(file) {
+		isOption := programOf(n) == "set" || programOf(n) == "shopt"
+		if isOption && (slices.Contains(wordsOf(n), "pipefail") || slices.Contains(wordsOf(n), "lastpipe")) {
+			return true
 		}
 	}
-	return edits
+	return false
+}
+
+func readsPipeStatus(file *syntax.File) bool {
+	for n := range syntax.Preorder(file) {
+		if word, ok := n.(*syntax.Lit); ok && word.Value == "PIPESTATUS" { // a name, also in arithmetic
+			return true
+		}
+	}
+	return false
 }
 
 // listFreeDescriptors returns those that every shell has, and that the script does not name.
@@ -83,70 +91,30 @@ func listFreeDescriptors(file *syntax.File) []int {
 	return free
 }
 
-// findPipelines leaves out those whose status the shell discards, as in `echo $(a | b)`.
-func findPipelines(text string, file *syntax.File) (found []*pipeline) {
-	isTested := map[*syntax.Stmt]bool{}
-	isPart := map[*syntax.Stmt]bool{}
-	timedFrom := map[*syntax.Stmt]syntax.Pos{}
-	markTested := func(statements ...*syntax.Stmt) {
-		for _, s := range statements {
-			isTested[s] = true
-		}
-	}
-	syntax.Walk(file, func(n syntax.Node) bool {
-		switch n := n.(type) {
-		case *syntax.ProcSubst, *syntax.Redirect, *syntax.DeclClause, *syntax.WordIter, *syntax.TestClause:
-			return false
-		case *syntax.CallExpr:
-			return len(n.Args) == 0
-		case *syntax.CmdSubst:
-			return !n.Backquotes || !strings.Contains(sourceOf(text, n), `\`) // the parser's offsets ignore those escapes
-		case *syntax.IfClause:
-			markTested(n.Cond...)
-		case *syntax.WhileClause:
-			markTested(n.Cond...)
-		case *syntax.TimeClause:
-			timedFrom[n.Stmt] = n.Pos()
-		case *syntax.Stmt:
-			binary, isBinary := n.Cmd.(*syntax.BinaryCmd)
-			switch {
-			case !isBinary:
-			case !isPipe(binary):
-				markTested(binary.X)
-				isTested[binary.Y] = isTested[n]
-			case !isPart[n]:
-				p := &pipeline{text: text, isTested: isTested[n] || n.Negated, isInBackground: n.Background}
-				p.addStages(n, isPart)
-				p.start = startOf(p.stages[0])
-				if at, isTimed := timedFrom[n]; isTimed {
-					p.start = int(at.Offset())
-				}
-				found = append(found, p)
-			}
-		}
-		return true
-	})
-	return found
+func (p *planner) newPipeline(s *syntax.Stmt) *pipeline {
+	line := &pipeline{text: p.text, isInBackground: s.Background}
+	line.addStages(s)
+	line.start = startOf(line.stages[0])
+	return line
 }
 
-// addStages notes in isPart the statements that only join stages.
-func (p *pipeline) addStages(s *syntax.Stmt, isPart map[*syntax.Stmt]bool) {
+func (p *pipeline) addStages(s *syntax.Stmt) {
 	binary, _ := s.Cmd.(*syntax.BinaryCmd)
 	if !isPipe(s.Cmd) {
 		p.stages = append(p.stages, s)
 		return
 	}
-	isPart[s] = true
-	p.addStages(binary.X, isPart)
+	p.addStages(binary.X)
 	p.operators = append(p.operators, int(binary.OpPos.Offset()))
-	p.addStages(binary.Y, isPart)
+	p.addStages(binary.Y)
 }
 
-func (p *pipeline) needsCheck() bool {
+func (p *pipeline) needsCheck(at place) bool {
 	last := p.stages[len(p.stages)-1]
 	source := p.text[p.start:endOf(last)]
+	asks := at.isCondition || (at.isTested && isQuiet(last))
 	switch {
-	case p.isTested && searchRE.MatchString(programOf(last.Cmd)): // it asks what was printed, often of a command that fails
+	case asks && searchRE.MatchString(programOf(last.Cmd)): // it asks what was printed, often of a command that fails
 		return false
 	case p.isInBackground && killRE.MatchString(p.text): // $! must stay its last stage
 		return false
@@ -156,37 +124,83 @@ func (p *pipeline) needsCheck() bool {
 	return slices.ContainsFunc(p.stages[:len(p.stages)-1], canFail)
 }
 
-// planCheck takes the descriptors for the reports of the stages, and for the pipeline's output meanwhile.
-func (p *pipeline) planCheck(reports, output int) []edit {
-	edits := []edit{insertion(p.start, pipelineStart)}
-	cases := "*:0:*) ;; "
-	for i, stage := range p.stages {
-		number := i + 1
+func (p *planner) visitPipeline(line *pipeline, at place) {
+	mayCheck := p.checks && !p.judgesPipelines && len(p.free) >= 2
+	if !mayCheck || !line.needsCheck(at) {
+		for i := range line.stages {
+			p.visitStage(line, i, at)
+		}
+		return
+	}
+	reports := p.free[0]
+	output := p.free[1] // of the pipeline, meanwhile
+	p.insert(line.start, pipelineStart)
+	for i, stage := range line.stages {
 		start := startOf(stage)
 		if i == 0 {
-			start = p.start
+			start = line.start
 		}
 		beforeReport := ""
-		if i > 0 && programOf(stage.Cmd) == "head" && !followsRE.MatchString(p.text[p.start:start]) {
+		if i > 0 && programOf(stage.Cmd) == "head" && !followsRE.MatchString(p.text[line.start:start]) {
 			beforeReport = awaitMore
 		}
-		end := fmt.Sprintf(stageEnd, reports, beforeReport, number)
-		edits = append(edits, insertion(start, stageStart))
-		if number == len(p.stages) {
-			cases += "*) volley_status=$volley_code; volley_failed= ;; "
-			return append(edits, insertion(endOf(stage), end+fmt.Sprintf(pipelineEnd, reports, output, cases, number)))
+		end := fmt.Sprintf(stageEnd, reports, beforeReport, i+1)
+		p.insert(start, stageStart)
+		p.visitStage(line, i, at)
+		switch {
+		case i == len(line.operators):
+			p.insert(endOf(stage), end+line.formatEnd(reports, output))
+		case isLoop(stage), !at.isTested && p.endsWithGuard(line.stages[i:i+1]): // it may end with `TEST && COMMAND`
+			p.insert(line.operators[i], "; :"+end)
+		default:
+			p.insert(line.operators[i], end)
 		}
-		if isLoop(stage) { // its last round may end with `test && command`
-			end = "; :" + end
+	}
+}
+
+func (p *planner) visitStage(line *pipeline, i int, at place) {
+	stage := line.stages[i]
+	at.isLost = false
+	if i < len(line.operators) {
+		at.goesOn = true
+		at.isCaptured = true
+		at.isBeforePipe = true
+		at.isLost = p.endsWithGuard(line.stages[i : i+1])
+		if call, ok := stage.Cmd.(*syntax.CallExpr); ok { // listHarmlessStatuses excuses it
+			p.visitCall(call, at)
+			return
 		}
-		edits = append(edits, insertion(p.operators[i], end))
+	}
+	p.visit(stage, at)
+}
+
+func (p *pipeline) formatEnd(reports, output int) string {
+	cases := "*:0:*) ;; "
+	for i, operator := range p.operators {
+		stage := p.stages[i]
+		number := i + 1
 		cases += fmt.Sprintf("%d:*,%d,*", number, number+1)
-		for _, status := range listHarmlessStatuses(stage, p.text[start:p.operators[i]]) {
+		for _, status := range listHarmlessStatuses(stage, p.text[startOf(stage):operator]) {
 			cases += fmt.Sprintf("|%d:%d:*", number, status)
 		}
-		cases += fmt.Sprintf(") ;; %d:*) volley_status=$volley_code; volley_failed='%s' ;; ", number, nameStage(stage, number))
+		name := cmp.Or(nameCommand(stage), "stage "+strconv.Itoa(number))
+		cases += fmt.Sprintf(") ;; %d:*) volley_status=$volley_code; volley_failed='%s' ;; ", number, name)
 	}
-	return edits
+	beforeExit := ""
+	if p.reservesOne {
+		cases += fmt.Sprintf(`%d:1:*) [ -n "$volley_failed" ] || volley_status=1 ;; `, len(p.stages))
+		beforeExit = oneToTwo
+	}
+	cases += "*) volley_status=$volley_code; volley_failed= ;; "
+	return fmt.Sprintf(pipelineEnd, reports, output, cases, len(p.stages), beforeExit)
+}
+
+// lastStageOf takes a pipeline.
+func lastStageOf(s *syntax.Stmt) *syntax.Stmt {
+	if binary, ok := s.Cmd.(*syntax.BinaryCmd); ok {
+		return binary.Y
+	}
+	return s
 }
 
 func isLoop(stage *syntax.Stmt) bool {
@@ -203,7 +217,7 @@ func listHarmlessStatuses(stage *syntax.Stmt, source string) []int {
 	switch program := programOf(stage.Cmd); {
 	case searchRE.MatchString(program) && slices.Contains(wordsOf(stage.Cmd), "xargs"):
 		return []int{failedUnderXargs}
-	case searchRE.MatchString(program):
+	case searchRE.MatchString(program), isFindWithSearch(stage):
 		return []int{1}
 	case (program == "ls" || program == "find") && discardsErrorRE.MatchString(source):
 		return []int{1, 2}
@@ -211,15 +225,12 @@ func listHarmlessStatuses(stage *syntax.Stmt, source string) []int {
 	return nil
 }
 
-// nameStage returns its first words, as far as they need no quotes.
-func nameStage(stage *syntax.Stmt, number int) string {
-	words := wordsOf(stage.Cmd)
+// nameCommand returns its first words, as far as they need no quotes.
+func nameCommand(s *syntax.Stmt) string {
+	words := wordsOf(s.Cmd)
 	count := 0
 	for count < min(len(words), 2) && plainWordRE.MatchString(words[count]) {
 		count++
-	}
-	if count == 0 {
-		return "stage " + strconv.Itoa(number)
 	}
 	return strings.Join(words[:count], " ")
 }
@@ -238,6 +249,14 @@ func startOf(stage *syntax.Stmt) int {
 
 // endOf returns the offset after a stage, before the text of its here-documents.
 func endOf(stage *syntax.Stmt) int {
+	switch command := stage.Cmd.(type) {
+	case *syntax.BinaryCmd:
+		return endOf(command.Y)
+	case *syntax.TimeClause:
+		if command.Stmt != nil {
+			return endOf(command.Stmt)
+		}
+	}
 	end := uint(0)
 	if stage.Cmd != nil {
 		end = stage.Cmd.End().Offset()

@@ -29,6 +29,20 @@ func isPipe(command syntax.Command) bool {
 	return ok && (binary.Op == syntax.Pipe || binary.Op == syntax.PipeAll)
 }
 
+func isAnd(command syntax.Command) bool {
+	binary, ok := command.(*syntax.BinaryCmd)
+	return ok && binary.Op == syntax.AndStmt
+}
+
+func readsStatus(root syntax.Node) bool {
+	for n := range syntax.Preorder(root) {
+		if expansion, ok := n.(*syntax.ParamExp); ok && expansion.Param != nil && expansion.Param.Value == "?" {
+			return true
+		}
+	}
+	return false
+}
+
 func hasBackground(root syntax.Node) bool {
 	for n := range syntax.Preorder(root) {
 		if statement, ok := n.(*syntax.Stmt); ok && statement.Background {
