@@ -97,3 +97,22 @@ def test_equal_points_of_a_function_that_draws_are_refused(params: Any) -> None:
     rng = random.Random(0)
     with pytest.raises(ValueError, match="same random numbers"):
         volley.sweep(lambda n: rng.random(), params)
+
+
+def test_seed_sequence_spawns_other_seeds_for_each_point() -> None:
+    script = """
+seeds, fixed = np.random.SeedSequence(3), np.random.SeedSequence(4)
+def spawn(n): return {"all": [np.random.default_rng(seeds.spawn(1)[0]).random()], "same": np.random.default_rng(fixed).random()}
+for _ in range(2):
+    rows = list(volley.sweep(spawn, {"n": [0, 1]}).results())
+    assert {row["same"] for row in rows} == {np.random.default_rng(fixed).random()}
+    show(row["all"] for row in rows)
+"""
+    assert len(set(run_script(script))) == 4
+
+
+@pytest.mark.quick
+def test_function_that_takes_from_an_iterator_of_the_script_is_refused() -> None:
+    seeds = iter([1, 2])
+    with pytest.raises(TypeError, match="copy of the iterator seeds"):
+        volley.sweep(lambda n: random.Random(next(seeds)).random(), {"n": [1, 2]})

@@ -24,6 +24,11 @@ def is_generator(value: object) -> bool:
     return issubclass(kind, classes) and not issubclass(kind, random.SystemRandom)
 
 
+def is_seed_sequence(value: object) -> bool:
+    """`digest_state`, `reseed` and `move_on` also take these, for what their spawn() returns."""
+    return type(value) is getattr(sys.modules.get("numpy.random"), "SeedSequence", None)
+
+
 def find_global(library: str) -> Any:
     """Return the generator behind the functions of "random", "numpy.random" or "torch", or None before the import."""
     module = sys.modules.get(library)
@@ -57,6 +62,8 @@ def watch_seed() -> None:
 def digest_state(generator: Any) -> bytes:
     if isinstance(generator, random.Random):
         state = generator.getstate()
+    elif is_seed_sequence(generator):
+        state = generator.state
     elif hasattr(generator, "manual_seed"):
         state = generator.get_state()
     else:
@@ -70,6 +77,8 @@ def reseed(generator: Any, key: bytes) -> None:
     words = struct.unpack("<8I", digest)
     if isinstance(generator, random.Random):
         generator.seed(int.from_bytes(digest, "little"))
+    elif is_seed_sequence(generator):
+        generator.__init__(generator.entropy, spawn_key=words, pool_size=generator.pool_size)
     elif generator is find_global("torch"):
         sys.modules["torch"].manual_seed(words[0])  # those of the GPUs too
     elif hasattr(generator, "manual_seed"):

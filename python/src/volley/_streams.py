@@ -11,10 +11,10 @@ import importlib
 import os
 import re
 import sys
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
-from ._generators import digest_state, find_global, is_generator, is_global_seeded, move_on, reseed
+from ._generators import digest_state, find_global, is_generator, is_global_seeded, is_seed_sequence, move_on, reseed
 from ._snapshots import Place, list_generators, read_place
 from ._sources import find_sources
 
@@ -68,7 +68,7 @@ class Streams:
         """Take the generators as they are once the function is loaded, with those that its __init__ has made."""
         members = filter(is_generator, getattr(function, "__dict__", {}).values())
         generators = [*self.copies, *map(read_place, self.places), *map(find_global, self.seeds), *members]
-        distinct = {id(generator): generator for generator in generators if is_generator(generator)}
+        distinct = {id(generator): generator for generator in generators if is_generator(generator) or is_seed_sequence(generator)}
         self._starts = [(generator, b"%d " % number + digest_state(generator)) for number, generator in enumerate(distinct.values())]
 
     def begin(self, key: bytes) -> None:
@@ -106,7 +106,13 @@ class Draws:
         places = [place for name in sources for place in list_generators(name) if _is_in(rf"\b{re.escape(str(place[-1]))}\b", texts)]
         given = [*function.args, *function.keywords.values()] if isinstance(function, functools.partial) else []
         named: list[Any] = [*variables.values(), *given]
-        self._certain = [*filter(is_generator, named), *map(read_place, places)]
+        by_name = {**variables, **(function.keywords if isinstance(function, functools.partial) else {})}
+        _refuse_iterators(by_name, text)
+        # One that only seeds a generator gives the same numbers at each call, as by hand.
+        spawners = [
+            value for name, value in by_name.items() if is_seed_sequence(value) and _is_in(rf"\b{re.escape(name)}\.spawn\(", [text])
+        ]
+        self._certain = [*filter(is_generator, named), *spawners, *map(read_place, places)]
         seeds = {}
         for library, signs in _SIGNS.items():
             is_seeded = is_global_seeded(library) or (library == "random" and _is_in(_SEEDS_AT_IMPORT, whole_texts[1:]))
@@ -120,7 +126,7 @@ class Draws:
                 self._certain.append(find_global(library))
             if is_drawn or (guesses and _is_in(signs.may_draw, texts)):
                 seeds[library] = digest_state(find_global(library))
-        self.streams = Streams(list(copies), places, seeds)
+        self.streams = Streams([*copies, *spawners], places, seeds)
         self.exist = bool(self._list_all()) or _is_in(_MAKES_OWN_GENERATOR, texts)
 
     def _list_all(self) -> list[Any]:
@@ -141,6 +147,14 @@ class Draws:
         """
         for generator in {id(generator): generator for generator in (self._certain if is_cached else self._list_all())}.values():
             move_on(generator)
+
+
+def _refuse_iterators(variables: Mapping[str, object], text: str) -> None:
+    for name, value in variables.items():
+        if issubclass(type(value), Iterator) and _is_in(rf"\bnext\({re.escape(name)}[,)]", [text]):
+            raise TypeError(
+                f"each task would get its own copy of the iterator {name}, and the same values from next({name}): pass them as arguments"
+            )
 
 
 def _is_in(pattern: str, texts: Iterable[str]) -> bool:
