@@ -38,7 +38,9 @@ func (c *commandInputs) addCommand(root *node, path string) {
 
 // addWords adds the files that a list of words names. hasProgram says that the first word is the program.
 func (c *commandInputs) addWords(words []*node, path string, hasProgram bool) {
+	var call []string
 	for i, n := range words {
+		call = append(call, n.text)
 		at, isProgram := indexPath(path, i), i == 0 && hasProgram
 		addLateMatches(c, n.text, n, at)
 		w, abs, ok := c.pathOf(n.text)
@@ -54,6 +56,9 @@ func (c *commandInputs) addWords(words []*node, path string, hasProgram bool) {
 		}
 		c.addNamed(abs, n, at)
 	}
+	if len(words) > 0 {
+		c.addInnerScripts(findScriptsOfCall(call, ""), words[0], path)
+	}
 }
 
 // addShellLine adds the files that a shell line names.
@@ -61,7 +66,21 @@ func (c *commandInputs) addShellLine(n *node, path string) {
 	if n == nil {
 		return
 	}
-	for _, w := range shellWords(n.text) {
+	c.addScript(n.text, n, path)
+	c.addInnerScripts(findScriptsOfScript(n.text), n, path)
+}
+
+// addInnerScripts adds the files that the scripts of further shells on the task's machine name.
+func (c *commandInputs) addInnerScripts(scripts []innerScript, n *node, path string) {
+	for _, script := range withNestedScripts(scripts) {
+		if script.quote == "" && script.reader != "ssh" {
+			c.addScript(script.text, n, path)
+		}
+	}
+}
+
+func (c *commandInputs) addScript(script string, n *node, path string) {
+	for _, w := range shellWords(script) {
 		addLateMatches(c, w, n, path)
 		w, abs, ok := c.pathOf(w)
 		// A bare word (`test`, `data`) matches a file by chance; a path or a

@@ -23,6 +23,8 @@ type innerScript struct {
 	reader string
 	// text has marks in place of placeholders.
 	text string
+	// quote is set if the text is no script, but a string in the program of another interpreter: it ends the string.
+	quote string
 }
 
 var (
@@ -35,11 +37,15 @@ var (
 
 // findScriptsOfCall returns the scripts among the words of a call, and in the text that is its input.
 func findScriptsOfCall(words []string, input string) (scripts []innerScript) {
+	words = expandXargs(words, input)
+	if len(words) > 0 && !slices.Contains(printingCommands, words[0]) {
+		scripts = findScriptsOfInterpreter(words)
+	}
 	for _, start := range findShellStarts(words) {
 		if start.isInline {
-			scripts = append(scripts, innerScript{start.program + " -c", start.operands[0]})
+			scripts = append(scripts, innerScript{reader: start.program + " -c", text: start.operands[0]})
 		} else if start.readsInput {
-			scripts = append(scripts, innerScript{start.program, input})
+			scripts = append(scripts, innerScript{reader: start.program, text: input})
 		}
 	}
 	for i, word := range words {
@@ -48,7 +54,7 @@ func findScriptsOfCall(words []string, input string) (scripts []innerScript) {
 		}
 		program := path.Base(word)
 		if text := scriptOfProgram(program, words[i+1:], input); text != "" {
-			return append(scripts, innerScript{program, text})
+			return append(scripts, innerScript{reader: program, text: text})
 		}
 	}
 	return scripts
@@ -92,13 +98,11 @@ func skipSSHOptions(args []string) []string {
 
 // findScriptsOfScript returns those that the commands of a script hand on.
 func findScriptsOfScript(script string) (scripts []innerScript) {
-	if countMarks(script) == 0 {
-		return nil
-	}
 	file := parseShellScript(script)
 	if file == nil {
 		return nil
 	}
+	expandMarkedVariables(file)
 	piped := map[*syntax.Stmt]string{}
 	for n := range syntax.Preorder(file) {
 		switch n := n.(type) {
@@ -108,6 +112,16 @@ func findScriptsOfScript(script string) (scripts []innerScript) {
 			}
 		case *syntax.Stmt:
 			scripts = append(scripts, findScriptsOfCall(wordsOfCall(n), piped[n]+redirectedText(n))...)
+		}
+	}
+	return scripts
+}
+
+// withNestedScripts adds those that the scripts hand on, at any depth.
+func withNestedScripts(scripts []innerScript) []innerScript {
+	for i := 0; i < len(scripts); i++ {
+		if scripts[i].quote == "" {
+			scripts = append(scripts, findScriptsOfScript(scripts[i].text)...)
 		}
 	}
 	return scripts
@@ -162,12 +176,10 @@ func findInnerPlaces(spec *volleyv1.JobSpec) (places []innerPlace) {
 	for _, group := range spec.GetMultiNode().GetGroups() {
 		addProgram(group.GetCommand(), group.GetRun())
 	}
-	for len(scripts) > 0 {
-		script := scripts[0]
-		scripts = append(scripts[1:], findScriptsOfScript(script.text)...)
+	for _, script := range withNestedScripts(scripts) {
 		for _, mark := range valueMarkRE.FindAllStringSubmatch(script.text, -1) {
 			number, err := strconv.Atoi(mark[1])
-			isMeantAsCode := strings.TrimSpace(script.text) == mark[0]
+			isMeantAsCode := script.quote == "" && strings.TrimSpace(script.text) == mark[0]
 			if err == nil && number < len(marks.placeholders) && !isMeantAsCode {
 				places = append(places, newInnerPlace(marks.placeholders[number], script, mark[0]))
 			}
@@ -201,6 +213,9 @@ func (p *innerPlace) findCode(point sharding.Point) (text string, isFound bool) 
 }
 
 func (p *innerPlace) needsQuoting(text string) bool {
+	if p.script.quote != "" {
+		return strings.Contains(text, p.script.quote)
+	}
 	if !strings.ContainsAny(text, " \t\n|&;<>()$`\\\"'*?[{") && strings.IndexAny(text, "#~") != 0 {
 		return false
 	}
@@ -224,6 +239,8 @@ func checkInnerShells(ctx context.Context, r *report, spec *volleyv1.JobSpec, ro
 		hint := fmt.Sprintf(`pass it as an argument, as in bash -c '… "$1" …' _ {%s}, or read "$VOLLEY_PARAM_%s" there`, label, strings.ToUpper(name))
 		if p.script.reader == "ssh" {
 			hint = fmt.Sprintf(`quote it for the host's shell, as bash does in ssh HOST "PROGRAM $(printf %%q {%s})"`, label)
+		} else if p.script.quote != "" || strings.HasPrefix(p.script.reader, shellOfInterpreter) {
+			hint = fmt.Sprintf("let the program read the variable VOLLEY_PARAM_%s, or take {%s} as an argument", strings.ToUpper(name), label)
 		}
 		message := fmt.Sprintf("%s would run the value of {%s} as code: %s", p.script.reader, label, value)
 		r.add(newDiagnostic(programLocation(root), "", message, hint))

@@ -4,6 +4,7 @@ package jobfile
 
 import (
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -33,7 +34,22 @@ func TestInnerShellsGetNoCode(t *testing.T) {
 		{`run: echo cat {x} | sh`, code, "sh"},
 		{"run: |\n  ssh host <<'END'\n  cat {x}\n  END", code, "ssh"},
 		{`run: bash -s a <<< "cat {x}"`, code, "bash"},
+		{`run: f={x}; g=in/$f; bash -c "cat ${g%.txt}"`, code, "bash -c"},
+		{`run: for f in a {x}; do eval "cat $f"; done`, code, "eval"},
+		{`run: echo {x} | xargs -I@ sh -c 'cat @'`, code, "sh -c"},
+		{`run: echo {x} | xargs -I @ sh -c 'cat @'`, code, "sh -c"},
+		{`run: awk 'BEGIN{ system("cat {x}") }'`, code, "the shell of awk"},
+		{`run: python3 -u -c 'import os; os.system("cat {x}")'`, code, "the shell of python3"},
+		{`command: [python3, -c, 'subprocess.run("cat {x}", shell=True)']`, code, "the shell of python3"},
+		{"run: perl -le 'print `cat {x}`'", code, "the shell of perl"},
+		{`run: python3 -c "print('{x}')"`, "it's", "python3"},
 
+		{`run: f={x}; bash -c 'cat "$1"' _ "$f"; eval 'cat "$f"'`, code, ""},
+		{`run: f={x}; f=a; eval "cat $f"`, code, ""},
+		{`run: f={x}; bash -c "cat ${f@Q} '$f'"`, code, ""},
+		{`run: echo {x} | xargs -I@ sh -c 'cat "$1"' _ @`, code, ""},
+		{`run: python3 -c 'print("{x}"); subprocess.run(["cat", "{x}"])'`, "it's a > b", ""},
+		{`run: perl -e 'system("cat", "{x}")'`, code, ""},
 		{`command: [sh, -c, 'cat {x} {index}']`, "in/größe_1.txt", ""},
 		{`command: [sh, -c, "cat '{x}'"]`, code, ""},
 		{`command: [sh, -c, 'cat "$1"', _, '{x}']`, code, ""},
@@ -59,6 +75,27 @@ func TestInnerShellsGetNoCode(t *testing.T) {
 			if (tt.reader == "" && err != nil) || (tt.reader != "" && !isRefused) {
 				t.Errorf("%s with %q and %s: %v, want a refusal by %q", tt.program, tt.value, space, err, tt.reader)
 			}
+		}
+	}
+}
+
+func TestFilesOfInnerShellsAreSent(t *testing.T) {
+	t.Parallel()
+	for _, program := range []string{
+		`run: bash -c 'python3 ok.py {k}'`,
+		`run: timeout 9 bash -lc 'python3 ok.py $1' _ {k}`,
+		`run: bash -euo pipefail -c "sh -c 'python3 ok.py {k}'"`,
+		`run: eval 'python3 ok.py {k}'`,
+		`run: eval python3 ok.py {k}`,
+		`command: [sh, -c, 'python3 ok.py {k}']`,
+	} {
+		dir := tree(t, files{"job.yaml": program + "\nsweep: {params: {k: [1]}}", "ok.py": "import helper", "helper.py": ""})
+		var sent []string
+		for _, input := range loadJobIn(t, dir, Options{}).Spec.GetInputs() {
+			sent = append(sent, input.GetPath())
+		}
+		if !slices.Contains(sent, "ok.py") || !slices.Contains(sent, "helper.py") {
+			t.Errorf("%s: sent %q", program, sent)
 		}
 	}
 }

@@ -172,6 +172,9 @@ func (pi *programInputs) scanProgram(ctx context.Context, root, above *node) *pr
 			if !ok { // it depends on parameters
 				f.Mention(before, n.text)
 			}
+			if !ok && endsWithInlineScript(append(slices.Clip(words), n.text)) { // its other words are known, as in `run`
+				w = n.text
+			}
 			words, before = append(words, pi.withMountSources(w)), w
 		}
 		f.Command(words)

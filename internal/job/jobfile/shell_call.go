@@ -75,6 +75,11 @@ func findShellStarts(words []string) (starts []shellStart) {
 	return starts
 }
 
+// endsWithInlineScript reports whether the last word of a call is the script of a shell's -c.
+func endsWithInlineScript(words []string) bool {
+	return slices.ContainsFunc(findShellStarts(words), func(start shellStart) bool { return start.isInline && len(start.operands) == 1 })
+}
+
 func parseShellStart(words []string) shellStart {
 	start := shellStart{program: path.Base(words[0])}
 	i := 1

@@ -231,8 +231,11 @@ func (f *Finder) scanCommand(words []string, cwd string, env map[string]string, 
 		case w == "":
 		case pythonName.MatchString(base):
 			i = f.scanPythonArgs(words, i+1, cwd, paths, why)
-		case shells[base] && i+2 < len(words) && strings.HasPrefix(words[i+1], "-") && strings.HasSuffix(words[i+1], "c"):
-			scanShell(f, words[i+2], cwd, "", why, env)
+		case shells[base] && findInlineScript(words[i+1:]) >= 0:
+			scanShell(f, words[i+1+findInlineScript(words[i+1:])], cwd, "", why, env)
+			return
+		case i == 0 && w == "eval":
+			scanShell(f, strings.Join(words[1:], " "), cwd, "", why, env)
 			return
 		case (w == "-m" || w == "--module") && i+1 < len(words) && moduleName.MatchString(words[i+1]): // torchrun -m, accelerate launch -m
 			f.runPythonModule(words[i+1], cwd, paths, why)
@@ -258,6 +261,26 @@ func (f *Finder) scanCommand(words []string, cwd string, env map[string]string, 
 			f.scanArgument(words, i, cwd, paths, env, why)
 		}
 	}
+}
+
+// findInlineScript returns the index of the script of -c among the arguments of a shell, or -1.
+func findInlineScript(args []string) int {
+	isInline := false
+	for i := 0; i < len(args); i++ {
+		switch arg := args[i]; {
+		case strings.HasPrefix(arg, "--"):
+		case strings.HasPrefix(arg, "-"):
+			isInline = isInline || strings.Contains(arg, "c")
+			if strings.HasSuffix(arg, "o") || strings.HasSuffix(arg, "O") { // -o pipefail
+				i++
+			}
+		case isInline:
+			return i
+		default:
+			return -1
+		}
+	}
+	return -1
 }
 
 // addFromPath adds a program that PATH finds in the project, or one of the
