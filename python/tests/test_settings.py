@@ -15,7 +15,6 @@ import pytest
 import volley
 from volley._pickling import dumps, loads
 from volley._settings import find_settings
-from volley._variables import list_passed_variables
 from volley._warnings import WarningLog
 
 CONFIG = """
@@ -196,15 +195,10 @@ assert "do not see the changes to config.guard" in str(error), error
     run_script(script)
 
 
-@pytest.mark.quick
-def test_variables_that_are_read_go_to_other_machines_unless_they_look_secret(monkeypatch):
-    values = {"A": "1", "B": "meta/model-8B", "C": "1", "HF_X": "1", "API_KEY": "1", "DB": "pg://me:pw@host", "HOOK": "a1" * 12}
-    for name, value in values.items():
-        monkeypatch.setenv(name, value)
-    text = "${oc.env:B,1} environ['C'] environ.get('HOME') " + " ".join(f"getenv('{name}')" for name in [*values, "NOT_SET"])
-    keys = {"secrets": ["C"], "passEnv": ["HF_*"], "on": "ssh:gpu1"}
-    assert list_passed_variables(text, [], keys) == ["HF_*", "A", "B"]
-    assert list_passed_variables(text, [], keys | {"shellEnv": False}) == ["HF_*"]
+def test_variables_that_tasks_do_not_get_are_named(monkeypatch):
+    monkeypatch.setenv("PGPASSWORD", "made-up")
+    with pytest.raises(volley.VolleyError, match=r"PGPASSWORD \(read by the function\)"):
+        volley.map(lambda _: os.environ.get("PGPASSWORD"), [1], shellEnv=False, warnings={"variables-not-sent": "error"})
 
 
 def test_functions_of_global_generators_travel_by_name():

@@ -29,7 +29,7 @@ func readOwnLogin(cfg *Config, environ []string) []string {
 	return loginenv.SelectPassed(environ)
 }
 
-// loginVariablesFor returns what the tasks of a job get of the worker's login, or of the submitter's shell. No worker has both.
+// loginVariablesFor returns what the tasks of a job get of the worker's login, and of the submitter's shell.
 func loginVariablesFor(spec *volleyv1.JobSpec, worker *workerEnv, shell []string) []string {
 	if spec.GetContainer() != nil {
 		return nil

@@ -34,7 +34,7 @@ func addShellEnv(ctx context.Context, s *Submitter, j *Job, part *jobfile.Loaded
 		}
 		s.sealedShell = sealed
 	}
-	part.Spec.Secrets = append(part.Spec.Secrets, &volleyv1.Secret{Name: shellenv.Secret, Value: s.sealedShell})
+	shellenv.AddSealed(part.Spec, s.sealedShell)
 	return nil
 }
 

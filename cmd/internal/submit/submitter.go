@@ -62,7 +62,7 @@ type Submitter struct {
 	prepared      map[string]*volleyv1.JobSpec
 	queueWarnings map[string]*volleyv1.Finding
 	localFacts    localFacts
-	// sealedShell is the value of shellenv.Secret, once a job has needed it.
+	// sealedShell is the result of shellenv.Seal, once a job has needed it.
 	sealedShell string
 }
 

@@ -11,7 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/job/shellenv"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -248,7 +248,7 @@ func TestDefaultsEndOnlyUntrueWarnings(t *testing.T) {
 		t.Errorf("on this machine: %v", l.Warnings)
 	}
 	o.Remote = true
-	if l := loadJobIn(t, dir, o); len(l.Warnings) > 0 || l.Steps[0].GetsShell || !hasVariable(l.Steps[0].Spec, "LR") {
+	if l := loadJobIn(t, dir, o); len(l.Warnings) > 0 || l.Steps[0].GetsShell || !shellenv.IsGivenTo(l.Steps[0].Spec) {
 		t.Errorf("on a cluster: %v", l.Warnings)
 	}
 }
@@ -258,12 +258,32 @@ func TestOtherMachinesGetOnlySettingsOfTheShell(t *testing.T) {
 	o := optionsWithShell("LR={a} SEED=1 SCRATCH=/scratch API_TOKEN=made-up-value UNREAD=1")
 	o.Remote = true
 	l := loadJobIn(t, tree(t, files{"job.yaml": "run: train $LR $SCRATCH $API_TOKEN\nshellEnv: [SEED]"}), o)
-	sent := ""
-	for _, v := range l.Spec.GetEnv() {
-		sent += v.GetName() + "=" + v.GetValue() + " "
+	if strings.Contains(fmt.Sprint(l.Spec.GetEnv()), "{a}") || !slices.Equal(shellenv.ListCounted(l.Spec), []string{"LR", "SEED"}) {
+		t.Errorf("the job shows %v", l.Spec.GetEnv())
 	}
-	if sent != "LR={{a}} SEED=1 " || len(l.Spec.GetSecrets()) > 0 || !finding.VariablesNotSent.IsIn(l.Warnings) {
-		t.Errorf("sent %q, with the warnings %v", sent, l.Warnings)
+	shellenv.AddSealed(l.Spec, "all")
+	sealed, sent, err := shellenv.Split(l.Spec.GetSecrets()[0].GetValue())
+	if err != nil || sealed != "all" || !slices.Equal(sent, []string{"LR={a}", "SEED=1"}) {
+		t.Errorf("sent %q and %q, %v", sealed, sent, err)
+	}
+	if len(l.Warnings) != 1 || !strings.HasSuffix(l.Warnings[0].GetText(), "API_TOKEN (read by the command), SCRATCH (read by the command)") {
+		t.Errorf("warnings: %v", l.Warnings)
+	}
+}
+
+func TestOtherMachinesGetTheSettingsOfAFunction(t *testing.T) {
+	t.Parallel()
+	o := optionsWithShell("RUN_NAME=resnet50baselineRun2026a PGPASSWORD=made-up LAUNCHER=1")
+	o.Remote = true
+	l := loadJobIn(t, tree(t, files{
+		"job.yaml":                 "run: $LAUNCHER python3 .volley-function/uses.py",
+		".volley-function/uses.py": "def f(): return os.getenv('RUN_NAME'), os.environ.get('PGPASSWORD')",
+	}), o)
+	if sent := shellenv.ListCounted(l.Spec); !slices.Equal(sent, []string{"RUN_NAME"}) {
+		t.Errorf("sent %q", sent)
+	}
+	if !strings.Contains(fmt.Sprint(l.Warnings), "PGPASSWORD") {
+		t.Errorf("warnings: %v", l.Warnings)
 	}
 }
 

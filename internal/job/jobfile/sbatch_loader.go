@@ -168,8 +168,10 @@ func (s *sbatchLoader) addSubmitterEnv(ctx context.Context, inputs []*inputItem)
 		return
 	}
 	texts := append(readProgramTexts(cachedFiles{s.o.Cache}, spec, inputs), programText{"the script", withoutCommentLines(s.script), true})
-	read, _ := findUnsentVariables(s.o, spec, texts)
-	read = append(read, "LOADEDMODULES")
+	read := []string{"LOADEDMODULES"}
+	for _, variable := range findReadVariables(s.o, spec, nil, texts) { // `shellEnv` is not for batch scripts
+		read = append(read, variable.name)
+	}
 	slices.Sort(read)
 	plain, _ := splitSecrets(s.o, secretvar.IsOutsideJobIdentity, slices.Compact(read))
 	for _, name := range plain {

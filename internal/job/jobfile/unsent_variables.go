@@ -17,7 +17,6 @@ import (
 	"github.com/volley-batch/volley/internal/text/lazyregexp"
 	"github.com/volley-batch/volley/internal/text/secretvar"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/sharding"
 )
 
 const trainerModules = " transformers trl accelerate"
@@ -61,34 +60,60 @@ func (l *Loaded) SendShellVariables() []*volleyv1.Finding {
 }
 
 // sendShellVariables is for tasks that do not get the submitter's shell. With a default in place of a variable, one would
-// succeed with other settings than by hand. So the settings that the job's code reads are passed as with `passEnv`.
+// succeed with other settings than by hand. So the settings that the job's code reads are sent. No name tells for certain
+// that a value is no secret, so all are sealed.
 func sendShellVariables(r *report, o Options, spec *volleyv1.JobSpec, root *node, texts []programText) {
 	if hasVariable(spec, sbatch.EnvSecret) || inheritsThisShell(o, spec) {
 		return
 	}
-	if wantsShellEnv(root) && spec.GetContainer() == nil {
-		for _, name := range listSettingsToSend(o, spec, root, texts) {
-			value, _ := o.Getenv(name)
-			spec.Env = append(spec.Env, &volleyv1.EnvVar{Name: name, Value: r.late.escape(sharding.EscapeTemplate(value))})
-			if records := spec.GetDeferred().GetRecords(); records != nil {
-				records.LiteralEnv = append(records.LiteralEnv, name)
-			}
+	maySend := wantsShellEnv(root) && spec.GetContainer() == nil
+	var settings, unsent, described []string
+	for _, read := range findReadVariables(o, spec, root, texts) {
+		value, _ := o.Getenv(read.name)
+		if maySend && !read.isOfLibrary && isPortableSetting(read.name, value) {
+			settings = append(settings, read.name+"="+value)
+			continue
 		}
+		unsent = append(unsent, read.name)
+		described = append(described, fmt.Sprintf("%s (read by %s)", read.name, nameReader(read.reader)))
 	}
-	warnOfUnsentVariables(r, o, spec, root, texts)
+	shellenv.AddSettings(spec, settings)
+	warnOfUnsentVariables(r, o, root, unsent, described)
 }
 
-// listSettingsToSend leaves out what only libraries read, which often describes the machine, as NCCL_SOCKET_IFNAME does.
-func listSettingsToSend(o Options, spec *volleyv1.JobSpec, root *node, texts []programText) (names []string) {
-	for _, name := range listUnnamedVariables(o, spec) {
-		reader, isSet := findVariableUse(name, texts)
-		isRead := reader != "" && !isSet && !isMadeByPython(texts[0].text)
-		value, _ := o.Getenv(name)
-		if (isRead || isListedInShellEnv(root, name)) && isPortableSetting(name, value) {
-			names = append(names, name)
+// readVariable is a variable of the shell that a job reads and gives no value.
+type readVariable struct {
+	name, reader string
+	// isOfLibrary says that only a library reads it. Those often describe the machine, as NCCL_SOCKET_IFNAME does.
+	isOfLibrary bool
+}
+
+func findReadVariables(o Options, spec *volleyv1.JobSpec, root *node, texts []programText) (found []readVariable) {
+	unnamed := listUnnamedVariables(o, spec)
+	libraries := libraryReaders(unnamed, texts)
+	if isMadeByPython(texts[0].text) { // what that script reads to find a Python is no input of the function
+		texts = texts[1:]
+	}
+	for _, name := range unnamed {
+		switch reader, isSet := findVariableUse(name, texts); {
+		case isListedInShellEnv(root, name) && shellenv.CanCount(name):
+			found = append(found, readVariable{name: name, reader: cmp.Or(reader, "the job")})
+		case isSet:
+		case reader != "":
+			found = append(found, readVariable{name: name, reader: reader})
+		case libraries[name] != "":
+			found = append(found, readVariable{name: name, reader: libraries[name], isOfLibrary: true})
 		}
 	}
-	return names
+	return found
+}
+
+// nameReader hides the file that the Python package makes of a function.
+func nameReader(text string) string {
+	if isMadeByPython(text) {
+		return "the function"
+	}
+	return text
 }
 
 // isPortableSetting is false for a secret, and for what means something else on another machine, as $SCRATCH does.
@@ -98,10 +123,8 @@ func isPortableSetting(name, value string) bool {
 	return isStorable && !isOfThisMachine && !secretvar.IsSecret(name, value)
 }
 
-// warnOfUnsentVariables names the submitter's variables that the job's code or its libraries seem to read, and
-// that tasks do not get.
-func warnOfUnsentVariables(r *report, o Options, spec *volleyv1.JobSpec, root *node, texts []programText) {
-	names, described := findUnsentVariables(o, spec, texts)
+// warnOfUnsentVariables takes the names of the variables, and the same with who reads each.
+func warnOfUnsentVariables(r *report, o Options, root *node, names, described []string) {
 	if len(names) == 0 {
 		return
 	}
@@ -130,25 +153,6 @@ func inheritsThisShell(o Options, spec *volleyv1.JobSpec) bool {
 // isMadeByPython reports whether the Python package has written a command, for a function or for Hydra.
 func isMadeByPython(command string) bool {
 	return strings.Contains(command, ".volley-function/") || strings.Contains(command, "/.launcher-")
-}
-
-// findUnsentVariables returns the variables of the shell that the job reads and does not name, and who reads each.
-func findUnsentVariables(o Options, spec *volleyv1.JobSpec, texts []programText) (names, described []string) {
-	// The Python package passes what the code of a function reads, and so does its launcher for Hydra.
-	isFromPython := isMadeByPython(texts[0].text)
-	unsent := listUnnamedVariables(o, spec)
-	readers := libraryReaders(unsent, texts)
-	for _, name := range unsent {
-		file, isSet := findVariableUse(name, texts)
-		if isFromPython {
-			file = ""
-		}
-		reader := cmp.Or(file, readers[name])
-		if reader != "" && !isSet {
-			names, described = append(names, name), append(described, fmt.Sprintf("%s (read by %s)", name, reader))
-		}
-	}
-	return names, described
 }
 
 // listUnnamedVariables returns those of the shell that neither the job nor a launcher sets.

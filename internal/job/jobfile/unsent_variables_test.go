@@ -64,8 +64,8 @@ func TestUnsentVariablesAreNamed(t *testing.T) {
 		{"command: [python3, train.py, 'data=${oc.env:SPLIT}']", "", split},
 		{"run: SPLIT=${SPLIT:-debug}; echo $SPLIT", "", split},
 		{"run: SPLIT=a; echo $SPLIT", "", ""},
-		{"run: python3 train.py .volley-function/", "import wandb\nos.getenv('SPLIT')", "`passEnv: [WANDB_MODE]`"},
-		{"run: python3 train.py .volley-function/", "import wandb\nos.getenv('WANDB_MODE')", "WANDB_MODE (read by wandb)"},
+		{"run: python3 train.py .volley-function/", "import wandb\nos.getenv('SPLIT')", "`passEnv: [SPLIT, WANDB_MODE]`"},
+		{"run: python3 train.py .volley-function/", "import wandb\nos.getenv('WANDB_MODE')", "WANDB_MODE (read by train.py)"},
 		{"run: echo SPLIT datasets", "import wandb", ""},
 	} {
 		checkProgramWarnings(t, tt.job, tt.program, tt.want, o)

@@ -62,7 +62,7 @@ func ListCounted(spec *volleyv1.JobSpec) (names []string) {
 	return names
 }
 
-// IsGivenTo reports whether a submitted job has the variables of a shell.
+// IsGivenTo reports whether a submitted job has variables of a shell: all, or only the settings.
 func IsGivenTo(spec *volleyv1.JobSpec) bool {
 	return slices.ContainsFunc(spec.GetSecrets(), func(s *volleyv1.Secret) bool { return s.GetName() == Secret })
 }

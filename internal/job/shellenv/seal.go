@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// Secret names the secret of a job that has the result of Seal. Tasks do not get it.
+	// Secret names the secret of a job that has the result of Seal, and the settings. Tasks do not get it.
 	Secret = "VOLLEY_SHELL_ENV"
 	// MaxSecretBytes holds all that Linux passes to a program by default.
 	MaxSecretBytes = 4 << 20
@@ -29,7 +29,7 @@ const (
 	keyFile = "key"
 )
 
-// Seal returns the value of Secret. It leaves out what describes this process, and what Volley chooses for each task.
+// Seal returns the variables for AddSealed. It leaves out what describes this process, and what Volley chooses for each task.
 func Seal(ctx context.Context, stateDir string, environ []string) (string, error) {
 	packed, err := sbatch.PackSubmitterEnv(ctx, loginenv.SelectPassed(proxyenv.Undo(environ)), "")
 	if err != nil {

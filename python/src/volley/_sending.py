@@ -40,7 +40,6 @@ from ._sources import find_sources
 from ._streams import Draws
 from ._survey import Survey
 from ._task import in_task
-from ._variables import list_passed_variables
 from ._version_parts import VersionParts
 from ._warning_kinds import KINDS
 from ._warnings import current_log
@@ -154,8 +153,6 @@ class Shipment:
             self.draws.set_apart(self._digest)
         settings_digest = self.survey.digest(settings) if settings else b""
         program = self.survey.program()
-        passed = list_passed_variables(program, self.survey.modules, keys | {"on": on})
-        keys |= {"passEnv": passed} if passed else {}
         env["PYTHONPATH"] = os.pathsep.join(filter(None, [*roots, env.get("PYTHONPATH")]))
         if workdir is not None:
             workdir = os.path.abspath(workdir)

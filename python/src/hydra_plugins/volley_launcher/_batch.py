@@ -8,7 +8,7 @@ import pickle
 import re
 import sys
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -23,13 +23,12 @@ from volley._job import start
 from volley._pickling import dumps, loads
 from volley._sending import name_function
 from volley._settings import attach_settings, find_process_settings, find_settings
-from volley._sources import parse_source
+from volley._sources import find_sources, parse_source
 from volley._survey import Survey
-from volley._variables import list_passed_variables
 from volley._warnings import WarningLog, to_rules_by_kind
 
 from . import VolleyLauncher
-from ._script import find_script, list_own_variables, list_script_classes, to_single_run_argv
+from ._script import find_read_variables, find_script, list_own_variables, list_script_classes, to_single_run_argv
 from ._task import run_script, run_task
 
 log = logging.getLogger(__name__)
@@ -66,8 +65,8 @@ def run_batch(launcher: VolleyLauncher, batch: Sequence[Sequence[str]], first_nu
     return [_read_return(folder / f"{number}.pickle", runs[number], f"{job.id}:{number - first_number}") for number in runs]
 
 
-def _pickle_runs(launcher: VolleyLauncher, runs: dict[int, list[str]]) -> tuple[bytes, list[str]]:
-    """Return the function for tasks with its data, and `passEnv`. Configs are composed now: their files may be edited while runs wait."""
+def _pickle_runs(launcher: VolleyLauncher, runs: dict[int, list[str]]) -> tuple[bytes, set[str]]:
+    """Return the function with its data, and the variables that it reads. Configs are composed now: they may change while runs wait."""
     global _first_launcher
     context, main, survey = launcher.hydra_context, vars(sys.modules["__main__"]), Survey()
     configs = {number: context.config_loader.load_sweep_config(launcher.config, overrides) for number, overrides in runs.items()}
@@ -80,28 +79,33 @@ def _pickle_runs(launcher: VolleyLauncher, runs: dict[int, list[str]]) -> tuple[
         number: (to_single_run_argv([*launcher.config.hydra.overrides.hydra, *runs[number]], number), dumps(config, classes))
         for number, config in configs.items()
     }
-    job = {**launcher.settings.job, "on": launcher.settings.pool}
     if script:
-        given = {**job, "env": [job.get("env"), *script.environment, *list_own_variables()]}
         source = parse_source(script.file)
         data = pickle.dumps((script, name_function(launcher.task_function), dumps(context, classes), pickled))
-        return pickle.dumps(run_script) + data, list_passed_variables(text + source.text, [*targets, *source.imported], given)
+        read = _find_variables(text + source.text, [*targets, *source.imported])
+        return pickle.dumps(run_script) + data, read - script.environment.keys() - list_own_variables()
     # For `_target_: __main__.Model`. A spawned process imports the __file__.
     names = {name: main[name] for name in ("__file__", *re.findall(r"\b__main__\.(\w+)", text)) if name in main}
     survey.digest((launcher.task_function, names))
     modules = survey.modules.union(targets)
     # The script's top does not run in a task, but may have set variables for its config.
     variables = {name: os.environ[name] for name in list_own_variables().intersection(re.findall(r"oc\.env:\s*(\w+)", text))}
-    passed = list_passed_variables(text + survey.program(), modules, {**job, "env": [job.get("env"), *variables]})
+    read = _find_variables(text + survey.program(), modules) - variables.keys()
     parts = context, launcher.task_function, Singleton.get_state(), names, variables, pickled
     settings = find_settings(modules, survey.variables, survey.names) | find_process_settings(modules)
-    return pickle.dumps(run_task) + dumps(attach_settings(parts, settings)), passed
+    return pickle.dumps(run_task) + dumps(attach_settings(parts, settings)), read
 
 
-def _describe_sweep(launcher: VolleyLauncher, batch_file: str, runs: dict[int, list[str]], variables: list[str]) -> dict[str, Any]:
+def _find_variables(text: str, modules: Iterable[str]) -> set[str]:
+    """Return the variables of this process that a text or these modules read. volley cannot see that code."""
+    texts = [text, *(source.text for source in find_sources(modules).values())]
+    return {name for name in find_read_variables("\n".join(texts)) if name in os.environ and not name.startswith(("VOLLEY", "AWS_BATCH"))}
+
+
+def _describe_sweep(launcher: VolleyLauncher, batch_file: str, runs: dict[int, list[str]], variables: set[str]) -> dict[str, Any]:
     settings = launcher.settings
     resources = {"cpu": settings.cpu, "gpu": settings.gpu, "memory": settings.memory}
-    return {
+    job = {
         "name": re.sub(r"[^A-Za-z0-9_.-]", "_", launcher.config.hydra.job.name).lstrip("_.-")[:128] or "hydra",
         # The task reads its overrides from the file. Those here are for `ps` and `volley show`.
         "command": [sys.executable, "-c", _BOOTSTRAP, batch_file, "{job_num}", "{args:hydra}"],
@@ -110,8 +114,14 @@ def _describe_sweep(launcher: VolleyLauncher, batch_file: str, runs: dict[int, l
         "resources": {name: amount for name, amount in resources.items() if amount},
         "concurrency": settings.concurrency,
         **settings.job,
-        "passEnv": list(dict.fromkeys([*(name for name in ("PYTHONPATH", "LD_LIBRARY_PATH") if name in os.environ), *variables])),
     }
+    paths = [name for name in ("PYTHONPATH", "LD_LIBRARY_PATH") if name in os.environ]
+    passed = job.get("passEnv") or []
+    job["passEnv"] = list(dict.fromkeys([*paths, *([passed] if isinstance(passed, str) else passed)]))
+    listed = job.get("shellEnv", True)
+    if variables and listed is not False:
+        job["shellEnv"] = sorted(variables.union(listed if isinstance(listed, list) else ()))
+    return job
 
 
 def _to_params(overrides: list[str]) -> dict[str, Any]:

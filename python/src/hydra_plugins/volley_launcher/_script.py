@@ -3,6 +3,7 @@
 
 import inspect
 import os
+import re
 import runpy
 import sys
 import traceback
@@ -12,7 +13,6 @@ from typing import Any, NamedTuple
 from volley._pickling import Classes
 from volley._snapshots import is_local
 from volley._sources import parse_source
-from volley._variables import find_read_variables
 
 
 class Script(NamedTuple):
@@ -47,6 +47,11 @@ def find_script() -> Script | None:
             read = find_read_variables(parse_source(file).at_import) - list_own_variables()
             return Script(file, module, sys.orig_argv[position:], {name: os.environ[name] for name in read if name in os.environ})
     return None
+
+
+def find_read_variables(text: str) -> set[str]:
+    """Return the environment variables that a program or a config reads."""
+    return set(re.findall(r"""(?:(?:environ\[|environ\.get\(|getenv\()["']|oc\.env:\s*)(\w+)""", text))
 
 
 def list_own_variables() -> set[str]:
