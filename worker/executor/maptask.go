@@ -87,7 +87,7 @@ type mapTask struct {
 	offsets   []sharding.Run
 	collector *records.Collector // nil: it has not started, or its rows have been collected
 	rows      records.Summary
-	marks     []fileMark
+	marks     []*fileMark
 	// notes are for the beginning of its log.
 	notes []string
 }

@@ -9,18 +9,17 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 
 	"github.com/volley-batch/volley/internal/job/outputpaths"
 	"github.com/volley-batch/volley/internal/sys/filerights"
-	"github.com/volley-batch/volley/internal/sys/plainfile"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -31,15 +30,16 @@ const unfinishedName = ".volley-unfinished"
 // unfinishedFiles keeps the half-written output of a record from passing for its result, as it would with a program that
 // leaves an existing file alone. It is safe for concurrent use.
 //
-// Before a process starts, each file that the command names for its record, and that does not exist, gets a mark. A success
-// removes the mark, and any other end writes the file's size and time into it. The next process for that name sets the file
-// aside, unless it has changed since. An empty mark is that of a process whose worker was killed. Marks lie in the job's
-// folder, so that they also speak to other jobs and to other workers that see the file. They are locked while their process runs.
+// Before a process starts, each file that the command names for its record, and that does not exist, gets a fileMark, which a
+// success removes. The next process for that name sets the file aside, if the mark shows that it was written while the process
+// ran, and not since. In doubt it stays. Marks lie in the job's folder, so that they also speak to other jobs and to other
+// workers that see the file. They are locked while their process runs.
 type unfinishedFiles struct {
 	spec   *volleyv1.JobSpec
 	files  []*outputpaths.CommandFile
 	rights *filerights.Rights
-	folder string
+	// top is the job's folder, and folder has the marks.
+	top, folder string
 
 	seed       maphash.Seed
 	sharedOnce sync.Once
@@ -52,22 +52,18 @@ func newUnfinishedFiles(spec *volleyv1.JobSpec, rights *filerights.Rights) *unfi
 	if sharding.HasManyRecords(m.GetShard()) || m.GetServe() || spec.GetCheckpoint() != nil {
 		return nil
 	}
-	files := slices.DeleteFunc(outputpaths.FindCommandFiles(spec).Files, func(f *outputpaths.CommandFile) bool { return !f.HasPlaceholder() || f.IsSave() })
+	files := slices.DeleteFunc(outputpaths.GuessCommandFiles(spec, os.Getenv), func(f *outputpaths.CommandFile) bool {
+		return !f.HasPlaceholder() || !f.MayBeLeftUnfinished()
+	})
 	top := cmp.Or(spec.GetWorkdir(), spec.GetSubmitDir())
 	if len(files) == 0 || top == "" {
 		return nil
 	}
-	u := &unfinishedFiles{spec: spec, files: files, rights: rights, folder: filepath.Join(top, unfinishedName), seed: maphash.MakeSeed()}
+	u := &unfinishedFiles{spec: spec, files: files, rights: rights, top: top, folder: filepath.Join(top, unfinishedName), seed: maphash.MakeSeed()}
 	if _, err := rights.Stat(filepath.Join(top, ".volley")); err == nil {
 		u.folder = filepath.Join(top, ".volley", "unfinished")
 	}
 	return u
-}
-
-// fileMark is the open, locked mark of a file that a process may create.
-type fileMark struct {
-	*os.File
-	target string
 }
 
 // pathOf returns "" for a file in the task's own directory, which no later attempt finds.
@@ -84,46 +80,53 @@ func (u *unfinishedFiles) pathOf(file *outputpaths.CommandFile, point sharding.P
 	return filepath.Join(u.spec.GetWorkdir(), name)
 }
 
-// markPath differs for another job that has the file as its input.
+// markPath depends neither on the job nor on where its folder is. It differs for a map whose records are such files.
 func (u *unfinishedFiles) markPath(file *outputpaths.CommandFile, target string) string {
-	sum := sha256.Sum256([]byte(u.spec.GetName() + "\x00" + file.String() + "\x00" + target))
+	name := strings.TrimPrefix(target, filepath.Clean(u.top)+"/")
+	sum := sha256.Sum256(fmt.Appendf(nil, "%t %s", file.IsWholeValue(), name))
 	return filepath.Join(u.folder, fmt.Sprintf("%x", sum[:16]))
 }
 
 // begin precedes the process of c, and returns a sentence for each file that it has set aside. u may be nil.
-func (u *unfinishedFiles) begin(s *Slot, c *execution) (marks []fileMark, notes []string, err error) {
+func (u *unfinishedFiles) begin(s *Slot, c *execution) (marks []*fileMark, notes []string, err error) {
 	if u == nil || c.records.Count != 1 {
 		return nil, nil, nil
 	}
-	for _, file := range u.files {
-		target := u.pathOf(file, c.parameters, c.task.IndexAt(c.index))
-		if target == "" {
-			continue
-		}
-		mark, isLeftOver := u.openMark(file, target)
-		if mark.File == nil {
+	for target, markPath := range u.findTargets(c.parameters, c.task.IndexAt(c.index)) {
+		mark, isLeftOver := u.openMark(markPath, target)
+		if mark == nil {
 			continue
 		}
 		if isLeftOver && u.isShared(s.p.ctx, s.prep.data, target) {
-			u.end([]fileMark{mark}, &Result{})
+			u.rights.Try(func() { u.removeMark(mark) })
 			continue
 		}
 		marks = append(marks, mark)
-		if !isLeftOver {
-			continue
+		if isLeftOver {
+			aside, err := filerights.Get(u.rights, func() (string, error) { return u.setAside(target) })
+			if err != nil {
+				return marks, notes, fmt.Errorf("set aside %s, which an attempt has left unfinished: %w", target, err)
+			}
+			notes = append(notes, fmt.Sprintf("an earlier attempt has left %s unfinished, which is now %s", target, aside))
 		}
-		aside, err := filerights.Get(u.rights, func() (string, error) { return u.setAside(target) })
-		if err != nil {
-			return marks, notes, fmt.Errorf("set aside %s, which an attempt has left unfinished: %w", target, err)
-		}
-		notes = append(notes, fmt.Sprintf("an earlier attempt has left %s unfinished, which is now %s", target, aside))
-		_ = mark.Truncate(0) // else the next file looks changed, and stays
+		mark.begin()
 	}
 	return marks, notes, nil
 }
 
+// findTargets returns the paths of the marks of a record, by those of its files. Two spellings of a name share one.
+func (u *unfinishedFiles) findTargets(point sharding.Point, index uint64) map[string]string {
+	markPaths := map[string]string{}
+	for _, file := range u.files {
+		if target := u.pathOf(file, point, index); target != "" {
+			markPaths[target] = u.markPath(file, target)
+		}
+	}
+	return markPaths
+}
+
 // adopt returns the marks that an earlier agent has made for the process of c. u may be nil.
-func (u *unfinishedFiles) adopt(s *Slot, c *execution) (marks []fileMark) {
+func (u *unfinishedFiles) adopt(s *Slot, c *execution) (marks []*fileMark) {
 	if u == nil || len(c.runs) != 1 || c.runs[0].Count != 1 {
 		return nil
 	}
@@ -131,40 +134,52 @@ func (u *unfinishedFiles) adopt(s *Slot, c *execution) (marks []fileMark) {
 	if err != nil {
 		return nil
 	}
-	for _, file := range u.files {
-		target := u.pathOf(file, point, c.task.IndexAt(c.index))
+	for target, markPath := range u.findTargets(point, c.task.IndexAt(c.index)) {
 		u.rights.Try(func() {
-			if f := u.lockMark(u.markPath(file, target), 0); f != nil {
-				marks = append(marks, fileMark{f, target})
+			if mark := u.readMark(markPath, target); mark != nil {
+				mark.isAdopted = true
+				marks = append(marks, mark)
 			}
 		})
+	}
+	for _, mark := range marks {
+		mark.startRenewing()
 	}
 	return marks
 }
 
 // openMark returns no mark for a file that is there, unless a process which did not succeed has left it as it is.
-func (u *unfinishedFiles) openMark(file *outputpaths.CommandFile, target string) (mark fileMark, isLeftOver bool) {
-	mark.target = target
+func (u *unfinishedFiles) openMark(markPath, target string) (mark *fileMark, isLeftOver bool) {
 	u.rights.Try(func() {
-		info, err := os.Lstat(target)
-		if errors.Is(err, fs.ErrNotExist) {
-			mark.File = u.lockMark(u.markPath(file, target), os.O_CREATE|os.O_TRUNC)
+		if _, err := os.Lstat(target); errors.Is(err, fs.ErrNotExist) {
+			if f := u.lockMark(markPath, os.O_CREATE); f != nil {
+				mark = &fileMark{file: f, target: target}
+			}
 			return
 		}
-		if err != nil {
+		if mark = u.readMark(markPath, target); mark == nil {
 			return
 		}
-		if mark.File = u.lockMark(u.markPath(file, target), 0); mark.File == nil {
-			return
-		}
-		left, err := io.ReadAll(io.LimitReader(mark, 64))
-		isAsLeft := len(left) == 0 || string(left) == describeVersion(info)
-		if isLeftOver = err == nil && info.Mode().IsRegular() && isAsLeft; !isLeftOver {
+		if isLeftOver = mark.ownsTarget(); !isLeftOver {
 			u.removeMark(mark)
-			mark.File = nil
+			mark = nil
 		}
 	})
 	return mark, isLeftOver
+}
+
+// readMark locks a mark that exists, and returns nil if there is no whole one to be had.
+func (u *unfinishedFiles) readMark(markPath, target string) *fileMark {
+	f := u.lockMark(markPath, 0)
+	if f == nil {
+		return nil
+	}
+	mark := &fileMark{file: f, target: target}
+	if mark.read() != nil {
+		u.removeMark(mark)
+		return nil
+	}
+	return mark
 }
 
 // lockMark returns nil if the mark cannot be had, or a running process has it.
@@ -187,33 +202,28 @@ func (u *unfinishedFiles) lockMark(path string, flags int) *os.File {
 }
 
 // end follows the process, which has ended with r.
-func (u *unfinishedFiles) end(marks []fileMark, r *Result) {
+func (u *unfinishedFiles) end(marks []*fileMark, r *Result) {
 	for _, mark := range marks {
+		mark.stopRenewing()
 		u.rights.Try(func() {
-			mayStillWrite := r.Lost || r.Abandoned
-			if !mayStillWrite && (r.succeeded() || !plainfile.IsTaken(mark.target)) {
+			switch {
+			case r.Abandoned, r.Lost && !mark.isAdopted: // it may still write, so the lease decides
+				mark.close()
+			case (r.Lost || !r.succeeded()) && mark.noteEnd(r):
+				mark.close()
+			default:
 				u.removeMark(mark)
-				return
 			}
-			if info, err := os.Lstat(mark.target); err == nil && !mayStillWrite {
-				_, _ = mark.WriteAt([]byte(describeVersion(info)), 0) // an empty mark will do
-			}
-			_ = syscall.Flock(int(mark.Fd()), syscall.LOCK_UN) // a process that is being started may have a copy of the descriptor
-			_ = mark.Close()
 		})
 	}
 }
 
-func (u *unfinishedFiles) removeMark(mark fileMark) {
-	_ = mark.Close()
-	_ = os.Remove(mark.Name())
+func (u *unfinishedFiles) removeMark(mark *fileMark) {
+	mark.close()
+	_ = os.Remove(mark.file.Name())
 	if filepath.Base(u.folder) == unfinishedName {
 		_ = syscall.Rmdir(u.folder) // it stays unless it is empty
 	}
-}
-
-func describeVersion(info fs.FileInfo) string {
-	return fmt.Sprintf("%20d %20d", info.Size(), info.ModTime().UnixNano())
 }
 
 // setAside moves a file into a new folder: in u.folder, or beside the file if that is on another disk.

@@ -10,6 +10,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
 	"github.com/volley-batch/volley/internal/job/outputpaths"
@@ -32,6 +34,8 @@ type sharedOutputSearch struct {
 	sharesRelativeNames bool
 	// knowsInputs: a file that is missing now is none that tasks read.
 	knowsInputs bool
+	// listings has the sorted entries of the folders that were read.
+	listings map[string][]os.DirEntry
 
 	count    uint64
 	pointAt  func(uint64) (sharding.Point, error)
@@ -54,7 +58,7 @@ func warnOfSharedOutput(ctx context.Context, l *loader, base string) {
 	isDelivered := l.o.Line != nil && l.o.Line.IsReusable && spec.GetOutputs() == nil
 	runsAtOnce := len(spec.GetDependsOn()) == 0 && l.report.late == nil && !l.o.Register
 	search := sharedOutputSearch{
-		spec: spec, base: base,
+		spec: spec, base: base, listings: map[string][]os.DirEntry{},
 		sharesRelativeNames: (spec.GetWorkdir() != "" || isDelivered) && !named.ChangesDirectory,
 		knowsInputs:         runsAtOnce && spec.GetContainer() == nil && plainfile.Exists(base),
 	}
@@ -115,6 +119,9 @@ func (s *sharedOutputSearch) findClash(ctx context.Context, file *outputpaths.Co
 			firstTasks[hash] = firstTask{isHarmless: true}
 		default:
 			message := fmt.Sprintf("%s and %s both get %s, so one would overwrite the other's file", s.describe(first.number), s.describe(i), name)
+			if !file.HasPlaceholder() && file.IsUsedAgain() {
+				message += ", unless they run one at a time"
+			}
 			return finding.OutputNameShared.New(name, message)
 		}
 	}
@@ -123,11 +130,25 @@ func (s *sharedOutputSearch) findClash(ctx context.Context, file *outputpaths.Co
 
 func (s *sharedOutputSearch) mayClash(file *outputpaths.CommandFile) bool {
 	isMap := s.spec.GetSpace().GetMap() != nil
-	if !file.HasPlaceholder() { // the worker reads results.json after each task, and a copy of the project keeps its own file
-		return isMap && s.spec.GetWorkdir() != "" && file.String() != "results.json"
+	switch {
+	case file.HasPlaceholder():
+	case file.String() == "results.json": // the worker reads it after each task
+		return false
+	case file.IsUsedAgain():
+		return s.spec.GetConcurrency() != 1 && s.isOneFileForAll(file.String())
+	default: // a copy of the project keeps its own file
+		return isMap && s.spec.GetWorkdir() != ""
 	}
 	worksInCopies := !isMap && s.spec.GetWorkdir() == "" // where a trial may well make its own data
 	return file.IsOverwritten() || (file.MayBeOutput() && s.knowsInputs && !worksInCopies)
+}
+
+// isOneFileForAll reports whether tasks that run side by side see each other's writes to a name.
+func (s *sharedOutputSearch) isOneFileForAll(name string) bool {
+	if !filepath.IsAbs(name) || plainfile.IsWithin(name, s.base) {
+		return s.spec.GetWorkdir() != ""
+	}
+	return s.spec.GetContainer() == nil
 }
 
 // isWrittenByEach takes a name that two tasks get.
@@ -139,6 +160,9 @@ func (s *sharedOutputSearch) isWrittenByEach(file *outputpaths.CommandFile, name
 	if isRelative {
 		name = filepath.Join(s.base, name)
 	}
+	if file.NeedsFolder() && !plainfile.Exists(filepath.Dir(name)+"/.") {
+		return false
+	}
 	info, err := os.Stat(name)
 	if err == nil { // unless the command overwrites it, it may be an input
 		return info.Mode().IsRegular() && file.IsOverwritten() && !plainfile.IsWithin(name, "/dev")
@@ -149,5 +173,17 @@ func (s *sharedOutputSearch) isWrittenByEach(file *outputpaths.CommandFile, name
 	// Other words with a dot, such as org/{repo}.git, are no files.
 	isNamedAfterFile := isRelative && s.spec.GetSpace().GetMap().GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES
 	hasFolder := file.HasFixedFolder() && plainfile.Exists(filepath.Dir(name))
-	return errors.Is(err, fs.ErrNotExist) && (isNamedAfterFile || hasFolder)
+	return errors.Is(err, fs.ErrNotExist) && (isNamedAfterFile || hasFolder) && !s.isPrefixOfFile(name)
+}
+
+// isPrefixOfFile reports whether a name may stand for files that begin with it, as that of an index of bowtie2 or BLAST does.
+func (s *sharedOutputSearch) isPrefixOfFile(name string) bool {
+	folder, prefix := filepath.Split(name)
+	entries, isListed := s.listings[folder]
+	if !isListed {
+		entries, _ = os.ReadDir(folder) // a folder that is missing has none
+		s.listings[folder] = entries
+	}
+	i, _ := slices.BinarySearchFunc(entries, prefix, func(e os.DirEntry, name string) int { return strings.Compare(e.Name(), name) })
+	return i < len(entries) && strings.HasPrefix(entries[i].Name(), prefix)
 }
