@@ -240,7 +240,6 @@ func newRunner(a *app, o runOptions, interrupt func()) (*runner, error) {
 	r := &runner{app: a, options: o, format: format, messages: a.out, interrupt: interrupt}
 	from := &r.options.from.Source
 	applyReuseFlags(from, o.fresh)
-	from.MayShareStdin = o.on == ""
 	a.script.completeSource(from)
 	useLanguageOf(a, from)
 	launcher := newLauncher(a)

@@ -65,6 +65,7 @@ func (l Launcher) LoadJob(ctx context.Context, from *Source) (_ *submit.Job, err
 	if cluster.Addr == "" {
 		from.StateDir, _ = l.Opener.FindDir(true) // opening it reports the error
 	}
+	var ofStdin *volleyv1.Finding
 	switch {
 	case from.DefinitionName != "":
 		from.Definition, err = findDefinition(ctx, l, from.DefinitionName)
@@ -73,9 +74,8 @@ func (l Launcher) LoadJob(ctx context.Context, from *Source) (_ *submit.Job, err
 	case from.PassesStdin:
 		from.Stdin, err = saveStdin(ctx, l, from)
 	case from.Script != nil: // a loop that submits scripts may be reading its list from there
-	case from.MayShareStdin && len(from.Command) > 0 && !from.IsReusableLine():
-		from.Stdin, err = linkStdin(l, from)
-		from.IsStdinLive = true
+	case from.Command != nil && !from.IsReusableLine() && stdinHasData(l.Input):
+		ofStdin = finding.StdinNotRead.New("", "the task does not read standard input")
 	}
 	if err != nil {
 		return nil, err
@@ -88,6 +88,7 @@ func (l Launcher) LoadJob(ctx context.Context, from *Source) (_ *submit.Job, err
 	if err != nil {
 		return nil, err
 	}
+	j.AddUnstoredWarnings(ofStdin)
 	if slices.ContainsFunc(j.Findings, finding.IsError) {
 		j.Close()
 		return nil, l.CheckWarnings(j)

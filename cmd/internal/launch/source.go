@@ -25,8 +25,6 @@ type Source struct {
 	DefinitionName string
 	// PassesStdin gives the standard input of this command to the tasks of Command. Options.Stdin is the file that holds it.
 	PassesStdin bool
-	// MayShareStdin lets a single task on this machine read the standard input of this command, which waits for it.
-	MayShareStdin bool
 	// NewFolders were missing, and have been created for the files that the tasks of a line write.
 	NewFolders []string
 

@@ -4,13 +4,11 @@ package launch
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -34,8 +32,12 @@ func saveStdin(ctx context.Context, l Launcher, from *Source) (path string, err 
 	case from.Remote:
 		return "", usagef("--stdin does not work with a coordinator elsewhere: write the input to a file, and run `sh -c 'PROGRAM < FILE'`")
 	}
-	dir, err := makeStdinDir(l)
+	dir, err := l.Opener.FindDir(true)
 	if err != nil {
+		return "", err
+	}
+	dir = filepath.Join(dir, stdinDir)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}
 	f, err := os.CreateTemp(dir, "")
@@ -70,37 +72,7 @@ func saveStdin(ctx context.Context, l Launcher, from *Source) (path string, err 
 	return f.Name(), nil
 }
 
-func makeStdinDir(l Launcher) (string, error) {
-	dir, err := l.Opener.FindDir(true)
-	if err != nil {
-		return "", err
-	}
-	dir = filepath.Join(dir, stdinDir)
-	return dir, os.MkdirAll(dir, 0o700)
-}
-
-// linkStdin returns a path by which a task can open this command's standard input, or "" if that has no data. Unlike saveStdin it
-// reads nothing, so a loop around the command keeps its list unless the program takes it.
-func linkStdin(l Launcher, from *Source) (string, error) {
-	if from.Remote || from.DryRun || !stdinHasData(l.Input) {
-		return "", nil
-	}
-	own := fmt.Sprintf("/proc/%d/fd/0", os.Getpid())
-	target, _ := os.Readlink(own) // empty without /proc
-	info, err := os.Stat(own)
-	canBeOpened := err == nil && (info.Mode().IsRegular() || strings.HasPrefix(target, "pipe:")) // a named pipe would wait for a writer
-	if !canBeOpened {
-		return "", nil
-	}
-	dir, err := makeStdinDir(l)
-	if err != nil {
-		return "", err
-	}
-	link := filepath.Join(dir, rand.Text())
-	return link, os.Symlink(own, link)
-}
-
-// stdinHasData reports whether standard input is a pipe with data, or a file of which nothing has been read.
+// stdinHasData reports whether standard input is a pipe or file with unread data.
 func stdinHasData(stdin io.Reader) bool {
 	f, ok := stdin.(*os.File)
 	if !ok {
@@ -112,7 +84,7 @@ func stdinHasData(stdin io.Reader) bool {
 		return false
 	case info.Mode().IsRegular():
 		at, err := f.Seek(0, io.SeekCurrent)
-		return err == nil && at == 0 && info.Size() > 0
+		return err == nil && at < info.Size()
 	case info.Mode()&os.ModeNamedPipe != 0:
 		fds := []unix.PollFd{{Fd: int32(f.Fd()), Events: unix.POLLIN}}
 		_, err := unix.Poll(fds, 0)

@@ -67,8 +67,6 @@ type Options struct {
 	// Stdin is a file to connect to the command's standard input. Only
 	// LoadCommand uses it.
 	Stdin string
-	// IsStdinLive says that Stdin is the standard input of this process, which only one attempt of one task can read.
-	IsStdinLive bool
 	// FileBytes is the size above which an input is used in place instead of
 	// being snapshotted. Default: 64 MiB.
 	FileBytes int64

@@ -104,10 +104,6 @@ func LoadCommand(ctx context.Context, words []string, inPlace bool, o Options) (
 			n.text, n.isLiteral = sharding.EscapeTemplate(n.text), true
 		}
 	}
-	isOneProcess := !hasManyTasks(root) && o.Image == "" && root.firstOf("retry", "multiNode", "image") == nil
-	if o.IsStdinLive && !isOneProcess {
-		o.Stdin = ""
-	}
 	if e := root.entry("command"); o.Stdin != "" && e != nil && e.val == list {
 		redirectStdin(e, o, !hasManyTasks(root))
 	}
@@ -142,14 +138,10 @@ func LoadCommand(ctx context.Context, words []string, inPlace bool, o Options) (
 // redirectStdin makes the entry `command` read Options.Stdin, which needs a shell.
 func redirectStdin(e *entry, o Options, isLiteral bool) {
 	file := sharding.ShellQuote(sharding.EscapeTemplate(o.Stdin))
-	redirect := "exec <" + file
-	if o.IsStdinLive { // it is gone when the job is run again
-		redirect = "[ ! -e " + file + " ] || " + redirect
-	}
 	words := e.val.items
 	isShellLine := len(words) == 3 && words[1].text == "-c" && (words[0].text == "sh" || words[0].text == "bash")
 	if isShellLine && isLiteral { // the worker finds the line there
-		words[2].text = redirect + "; " + words[2].text
+		words[2].text = "exec <" + file + "; " + words[2].text
 		return
 	}
 	var line strings.Builder
@@ -157,9 +149,6 @@ func redirectStdin(e *entry, o Options, isLiteral bool) {
 		line.WriteString(sharding.ShellQuote(n.text) + " ")
 	}
 	text := line.String() + "< " + file
-	if o.IsStdinLive {
-		text = redirect + "; " + strings.TrimSpace(line.String())
-	}
 	e.key.text = "run"
 	e.val = &node{kind: kindString, src: e.val.src, line: 1, col: 1, text: text, isLiteral: isLiteral}
 }

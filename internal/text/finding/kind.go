@@ -139,7 +139,6 @@ var retiredKinds = []string{
 	"spending-unknown",
 	"spot-node-lost",
 	"srun-without-allocation",
-	"stdin-not-read",
 	"submit-folder-moved",
 	"table-not-written",
 	"tasks-paused",

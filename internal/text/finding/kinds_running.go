@@ -48,6 +48,13 @@ var (
 		Meaning:       "A flag of the command has no effect on this job.",
 		IsOutsideJobs: true,
 	})
+	StdinNotRead = define(topicRunning, &Kind{
+		Name:      "stdin-not-read",
+		Severity:  Info,
+		Meaning:   "The command has data on its standard input, which the task does not get.",
+		Remedy:    "write `volley run --stdin -- …` if it should, or `< /dev/null`",
+		Separator: ": ",
+	})
 	UnknownQueue = define(topicRunning, &Kind{
 		Name:     "unknown-queue",
 		Severity: Warning,
