@@ -3,6 +3,7 @@
 package runner
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -31,6 +33,20 @@ func init() {
 		said := make(chan string)
 		go func() { said <- runWithBackground(os.Args[1]) }()
 		fmt.Println(<-said)
+		return 0
+	}
+	helpers["listening-work"] = func() int {
+		listener, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // it ends with the process
+		if err != nil {
+			return 1
+		}
+		go func() { _, _ = listener.Accept() }()
+		// Not time.Sleep, which waits in the same call as for clients.
+		left := syscall.NsecToTimespec((workQuiet + time.Second).Nanoseconds())
+		for errors.Is(syscall.Nanosleep(&left, &left), syscall.EINTR) {
+			continue
+		}
+		fmt.Println("trained")
 		return 0
 	}
 	helpers[serverMode] = func() int {
@@ -55,7 +71,11 @@ func runWithBackground(script string) string {
 	if strings.Contains(script, "# times out") {
 		spec.Timeout = time.Second
 	}
-	res := r.Run(spec, nil)
+	res := r.Run(spec, func(task *Task) {
+		if strings.Contains(script, "# is stopped") {
+			time.AfterFunc(time.Second, func() { task.Stop("cancelled") })
+		}
+	})
 	if res.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED {
 		return "succeeded" + res.Reason
 	}
@@ -78,7 +98,18 @@ func TestWorkInTheBackground(t *testing.T) {
 		"while sleep 1; do :; done & echo trained":             "trained succeeded",
 		helperVar + `=server "$SELF" &`:                        "succeeded",
 		"f() { sleep 1000 & }; trap 'exit 4' EXIT; f":          "4",
-		"sleep 1000 & # times out":                             "143 " + ReasonTimeout,
+		"sleep 1000 & # is stopped":                            "143 cancelled",
+
+		"while :; do ls -R /usr >/dev/null; sleep 0.02; done & echo trained":                     "trained succeeded",
+		"tail -f launch.sh | while read -r a; do :; done & (sleep 0.5; echo trained) &":          "trained succeeded",
+		"while :; do sleep 1; done & (for i in 1 2 3 4 5 6; do sleep 1; done; echo trained) & :": "trained succeeded",
+		"sh -c 'while :; do sleep 1; done' & (sleep 0.5; echo trained) &":                        "trained succeeded",
+		"(sleep 1000; kill $$) & echo trained":                                                   "trained succeeded",
+		"(sleep 6; echo trained) & echo started":                                                 "started trained succeeded",
+		"setsid -f sh -c 'sleep 1; echo trained'":                                                "trained succeeded",
+		helperVar + `=listening-work "$SELF" &`:                                                  "trained succeeded",
+
+		"sleep 1000 & # times out": "143 " + ReasonTimeout,
 	} {
 		t.Run(script, func(t *testing.T) {
 			t.Parallel()

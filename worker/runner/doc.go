@@ -63,11 +63,12 @@
 //
 // # Work in the background
 //
-// With Spec.AwaitBackground, a task whose first process has succeeded goes on while its orphans are at work: while they run or
-// write (activity in background_linux.go). Idle ones are ended, soon if they are servers or the helpers of a program, and after
-// five seconds if a script has started them with `&`. If that was the script's last command, only servers are ended. The
-// task fails with such a process, unless its scripts wait for or kill processes themselves. The timeout and Task.Stop apply
-// meanwhile. This needs Linux and [KeepFirstThread], and costs a task without orphans one system call.
+// With Spec.AwaitBackground, a task whose first process has succeeded goes on while its orphans are at work: while they run, write,
+// or pause in a script that has more to do. Monitors and endless loops never count (leftovers_linux.go). Idle ones are ended, soon
+// if they are servers or the helpers of a program, and after five seconds if they may be work (mayBeWork). If a script's last command
+// went into the background, those are waited for too. The task fails with a process that was started with `&`, unless its scripts wait
+// for or kill processes themselves. The timeout and Task.Stop apply meanwhile. This needs Linux and [KeepFirstThread], and costs a
+// task without orphans one system call.
 //
 // # Standbys
 //

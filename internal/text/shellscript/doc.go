@@ -20,5 +20,5 @@
 // kills processes, traps only signals or waits for single ones looks after them itself.
 //
 // Only the text itself is changed, with that of an inner `sh -c`, and no file that it calls. All functions are safe for concurrent use, and only
-// [FindBackground] reads files.
+// [FindBackground] and [FindEndless] read files.
 package shellscript
