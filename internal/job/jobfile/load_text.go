@@ -141,7 +141,7 @@ func redirectStdin(e *entry, o Options, isLiteral bool) {
 	words := e.val.items
 	isShellLine := len(words) == 3 && words[1].text == "-c" && (words[0].text == "sh" || words[0].text == "bash")
 	if isShellLine && isLiteral { // the worker finds the line there
-		words[2].text = "exec <" + file + "; " + words[2].text
+		words[2].text = "exec <" + file + " || exit; " + words[2].text
 		return
 	}
 	var line strings.Builder
