@@ -26,6 +26,7 @@ func TestFindEndless(t *testing.T) {
 	for text, want := range map[string]bool{
 		"while :; do ps | grep a; sleep 1; done &": true, "f() { while true; do sleep $N; done; }; f &": true,
 		"while kill -0 $$; do sleep 1; done &": true, "for ((;;)); do sleep 1; done &": true, "(sleep 1; kill $$) &": true,
+		"while :; do ps && grep a b; echo $(./c); sleep 1; done & exit 0": true,
 		"(sleep 1; echo a >b) &": false, "for a in 1 2; do train; sleep 1; done &": false, "while :; do sleep 2; done &": false,
 		"while :; do try && break; sleep 1; done &": false, "while :; do sleep 1; done": false, ">a &": false,
 	} {
