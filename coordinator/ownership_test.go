@@ -238,6 +238,7 @@ var jobCalls = map[string]jobCall{
 	"WatchJob":      {redacts, true, func(id string) proto.Message { return &volleyv1.WatchJobRequest{JobId: id} }},
 	"ExplainJob":    {redacts, true, func(id string) proto.Message { return &volleyv1.ExplainJobRequest{JobId: id} }},
 	"ListEvents":    {redacts, false, func(id string) proto.Message { return &volleyv1.ListEventsRequest{JobId: id} }},
+	"GroupJobs":     {reads, false, func(id string) proto.Message { return &volleyv1.GroupJobsRequest{JobIds: []string{id}} }},
 	"ListHistories": {reads, false, func(id string) proto.Message { return &volleyv1.ListHistoriesRequest{JobId: id} }},
 	"ListResults":   {reads, true, func(id string) proto.Message { return &volleyv1.ListResultsRequest{JobId: id} }},
 	"ReadLogs":      {reads, false, func(id string) proto.Message { return &volleyv1.ReadLogsRequest{JobId: id + ":0"} }},

@@ -38,6 +38,7 @@ var sentenceReaders = map[string]string{
 	"console/reasons.go":              "it translates reasons, and shows in English what it does not know",
 	"coordinator/api/failure.go":      "it shortens the remedy of a failure, which decides nothing",
 	"internal/text/render/wait.go":    "it looks at a path",
+	"worker/executor/disk_use.go":     "a supervisor tells of a kill at the disk limit only in the reason",
 	"worker/executor/start_errors.go": "the words are the system's",
 
 	"coordinator/awsbatch/job_view.go":                   "the words are AWS's",

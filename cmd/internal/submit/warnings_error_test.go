@@ -29,7 +29,7 @@ func TestEachStepHasItsOwnRules(t *testing.T) {
 	t.Parallel()
 	job := mustLoadJob(t, `run: echo {args}
 steps:
-  lax: {sweep: {params: {amp: [true, false]}}, warnings: {all: ignore}}
+  lax: {sweep: {params: {amp: [true, false]}}, warnings: {false-not-passed: ignore}}
   strict: {sweep: {params: {amp: [true, false]}}, warnings: {all: error}}
 `, Options{})
 	if got := findingtest.WantKind(t, finding.FalseNotPassed, job.Findings...); got.GetStep() != "strict" || RefuseErrors(job.Findings) == nil {

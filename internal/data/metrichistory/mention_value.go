@@ -3,6 +3,7 @@
 package metrichistory
 
 import (
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -86,7 +87,7 @@ func cutNumber(text string) (number, rest string) {
 	if len(rest) < len(unsigned) {
 		return text[:len(text)-len(rest)], rest
 	}
-	for _, word := range [...]string{"nan", "inf", "infinity", "none", "null", "n/a"} {
+	for _, word := range [...]string{"nan", "inf", "infinity", "none", "null", "n/a", "na"} {
 		if rest, ok := strings.CutPrefix(unsigned, word); ok && !partsOfWords.begins(rest) {
 			return text[:len(text)-len(rest)], rest
 		}
@@ -94,7 +95,7 @@ func cutNumber(text string) (number, rest string) {
 	return "", ""
 }
 
-func isAbsence(word string) bool { return word == "none" || word == "null" || word == "n/a" }
+func isAbsence(word string) bool { return slices.Contains([]string{"none", "null", "n/a", "na"}, word) }
 
 // skipDecimal skips 1, 1.5, .5, "1." or 1.e-3, if a text begins with one.
 func skipDecimal(text string) string {

@@ -49,6 +49,7 @@ func TestMetricIsFoundByName(t *testing.T) {
 		{"loss", "loss: [1, 2]", "[]", "not one plain number"},
 		{"loss", "loss: 2 -> 1", "[]", "not one plain number"},
 		{"loss", "loss=1\nloss=None", "[]", "not one plain number"},
+		{"loss", "loss=1\nloss: NA", "[]", "not one plain number"},
 		{"loss", "0.3 loss 0.9 acc", "[]", "not one plain number"},
 		{"loss", "g: loss=1, d: loss=2", "[]", "not one plain number"},
 		{"loss", "train loss: 1 val loss: 2", "[]", "as in val_loss"},
