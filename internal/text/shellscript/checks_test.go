@@ -130,6 +130,8 @@ func TestNeedsBash(t *testing.T) {
 	for text, want := range map[string]bool{
 		"a | b; . ./c; [ -e d ]": false, "f() { local a=1; export b; }": false, "echo source": false, "a (": false,
 		"source a": true, "[[ -e a ]]": true, "a=(1 2)": true, "a <(b)": true, "a &> log": true, "set -eo pipefail": true,
+		"for i in {1..3}; do a; done": true, "mkdir o/{train,val}": true, "[ a == a ]": true, "echo -e a": true, "a $RANDOM": true, `cut -d$'\t'`: true,
+		"awk '{print $1,$2}' {}": false, "a {x} {{y}}": false, "[ a = a ]": false, "a -e": false,
 	} {
 		if got := NeedsBash(text); got != want {
 			t.Errorf("NeedsBash(%q) = %v", text, got)
