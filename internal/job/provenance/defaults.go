@@ -40,7 +40,7 @@ func adoptErrexit(earlier, now *volleyv1.JobSpec) (change string) {
 		case is:
 			return
 		case unmarked:
-			change = "the script stops at a failed command before a pipe or in the background"
+			change = "the script stops at a failed command before a pipe or &&, or in the background"
 		case strings.Replace(unmarked, shellscript.Errexit, "", 1):
 			change = "the script stops at a failed command"
 		default:
