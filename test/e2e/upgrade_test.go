@@ -100,7 +100,7 @@ func TestRollingUpgrade(t *testing.T) {
 		change(name, volley)
 	}
 	newest := c.member("c1").GetReadsFormat()
-	if newest != refusal.NewestFormat {
+	if newest < refusal.NewestFormat { // the journal may have newer fields than a job
 		t.Fatalf("the new program reads format %d", newest)
 	}
 	c.until("all write the newest format", func() bool { return fmt.Sprint(formats()) == fmt.Sprint([]uint32{newest, newest, newest}) })

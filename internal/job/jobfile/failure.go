@@ -5,7 +5,6 @@ package jobfile
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -71,8 +70,8 @@ func bashismHint(spec *volleyv1.JobSpec, output string) string {
 }
 
 var (
-	failedStageRE = lazyregexp.New(`(?m)^` + regexp.QuoteMeta(shellscript.NotePrefix) + `(.* before a pipe)$`)
-	lastCommandRE = lazyregexp.New(`(?m)^` + regexp.QuoteMeta(shellscript.NotePrefix) + `(.*)` + shellscript.EndsScript + `$`)
+	failedStageRE = lazyregexp.New(`(?m)^\[volley\] (.* before a pipe)$`)
+	lastCommandRE = lazyregexp.New(`(?m)^\[volley\] (.*)` + shellscript.EndsScript + `$`)
 	// explainsItselfRE matches a script that ends on purpose, and output that has an error.
 	explainsItselfRE = lazyregexp.New(`(?i)\bexit\b|\bkill|error|exception|fail|fatal|not found|no such|denied|cannot|can't|usage|panic`)
 )
