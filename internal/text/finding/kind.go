@@ -146,6 +146,7 @@ var retiredKinds = []string{
 	"transform-not-applied",
 	"trial-failed",
 	"unchecked-command",
+	"unnamed",
 	"value-not-finite",
 	"value-not-kept",
 	"volley-imported-late",

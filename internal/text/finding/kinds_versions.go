@@ -2,11 +2,5 @@
 
 package finding
 
-// The kinds that come from a mix of versions.
-var (
-	Unnamed = define(topicAdministration, &Kind{
-		Name:     "unnamed",
-		Severity: Warning,
-		Meaning:  "A job that an older version has stored has a warning that is only a sentence.",
-	})
-)
+// Unnamed stands for a warning that an older version has stored as a mere sentence. No job gets one now, so it is not in the table.
+var Unnamed = &Kind{Name: "unnamed", Severity: Warning}
