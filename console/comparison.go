@@ -150,7 +150,8 @@ func (c *comparison) loadTasks() (err error) {
 // chooseGroups averages over seeds and the parameters of metric.over, until the form has been sent.
 func (c *comparison) chooseGroups() {
 	c.Params = slices.DeleteFunc(columnNames(c.tasks.Params()), func(name string) bool {
-		return (name == query.JobColumn && len(c.Jobs) > 1) || (name == query.ExperimentColumn && len(c.experiments) > 1)
+		isJobColumn := name == query.JobColumn && len(c.Jobs) > 1
+		return isJobColumn || (name == query.ExperimentColumn && len(c.experiments) > 1)
 	})
 	address := c.URL.Query()
 	isAveraged := func(name string) bool {

@@ -120,7 +120,8 @@ func newScheduleShowCommand(a *app) *cobra.Command {
 		return found, err
 	}
 	return showCommand(a, c, "table, json or yaml", ask, func(s *volleyv1.ScheduleStatus, _ render.Format) error {
-		f, schedule := scheduleFacts(s, hold, a.outStyle()), s.GetSchedule()
+		f := scheduleFacts(s, hold, a.outStyle())
+		schedule := s.GetSchedule()
 		addDescriptionFacts(f, schedule.GetSpec())
 		f.add("command", "%s", commandLine(schedule.GetSpec()))
 		f.add("folder", "%s", render.Clean(schedule.GetSpec().GetSubmitDir()))

@@ -67,7 +67,7 @@ func (a *answers) write(t *testing.T, path string) {
 	}
 }
 
-// ignore is `ignore KEY…`: the members of JSON objects that following answers are recorded
+// ignore is `ignore KEY…`: the members of JSON objects that following answers are recorded and compared
 // without, mostly because they differ from run to run.
 func (a *answers) ignore(_ *testscript.TestScript, _ bool, keys []string) { a.ignored = keys }
 
@@ -101,6 +101,7 @@ func (a *answers) check(ts *testscript.TestScript, _ bool, args []string) {
 	if len(a.list) == 0 || a.list[0].Command != got.Command {
 		ts.Fatalf("this is not the next command that was recorded; see testdata/README.md")
 	}
+	deleteKeys(a.list[0].Output, a.ignored)
 	if found := differences("", a.list[0].Output, got.Output); len(found) > 0 {
 		ts.Fatalf("the release answered otherwise:\n%s", strings.Join(found, "\n"))
 	}

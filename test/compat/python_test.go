@@ -13,6 +13,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
+// intendedPythonChanges have a step in docs/reference/upgrading.md.
+var intendedPythonChanges = []string{"volley.Job.wait no longer has the default check=False"}
+
 // TestPythonAPI: the Python package has the public names of the last release, and they take the same arguments.
 func TestPythonAPI(t *testing.T) {
 	t.Parallel()
@@ -24,7 +27,9 @@ func TestPythonAPI(t *testing.T) {
 	released, err := os.ReadFile(filepath.Join("testdata", lastRelease, "python.txt"))
 	must(t, err)
 	for _, message := range breakingPythonChanges(string(released), listPythonAPI(t, src)) {
-		t.Error(message)
+		if !slices.Contains(intendedPythonChanges, message) {
+			t.Error(message)
+		}
 	}
 }
 

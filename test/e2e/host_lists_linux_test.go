@@ -44,7 +44,7 @@ func TestSubmitAddsHostToRunningWork(t *testing.T) {
 		"array":  {"{array: 3, TASKS}", "gpu2,gpu1"},
 		"map":    {"{map: {over: rows.csv}, TASKS}", hoststest.User + "@gpu1,gpu2"},
 		"flow":   {"steps: {a: {array: 2, TASKS}, b: {after: [a], TASKS}}", "gpu2"},
-		"points": {"{multiNode: {nodes: 1}, sweep: {params: {n: [1, 2, 3]}}, TASKS}", "gpu1,gpu2"},
+		"points": {"{multiNode: {nodes: 1}, sweep: {params: {seed: [1, 2, 3]}}, TASKS}", "gpu1,gpu2"},
 	} {
 		file := u.write(name+".yaml", strings.ReplaceAll(tt.file, "TASKS", heldTasks(name)))
 		submitOn := func(hosts string) string {

@@ -27,6 +27,14 @@ func TestResultsBelongToWhatTheHostHad(t *testing.T) {
 		}
 	}
 
+	wantFailure := func(want string, args ...string) {
+		t.Helper()
+		out, errs, code := u.run(nil, args...)
+		if all := strings.Join(strings.Fields(out+errs), " "); code != 1 || !strings.Contains(all, want) {
+			t.Fatalf("%v: exit %d, want 1 and %q:\n%s%s", args, code, want, out, errs)
+		}
+	}
+
 	job := u.write("setup.yaml", "run: echo $FLAVOUR >> ~/runs\n")
 	wantRuns(job, " --setup 'export FLAVOUR=a'", "a")
 	wantRuns(job, " --setup 'export FLAVOUR=b'", "b")
@@ -44,14 +52,14 @@ func TestResultsBelongToWhatTheHostHad(t *testing.T) {
 	}
 	host.WriteFile(data+"/labels", "stale\n")
 	job = u.write("copy.yaml", "command: [grep, -rh, ., "+data+"]\n")
-	wantRefusal(u, 1, "[node-data-differs]", "run", job, "--on", on)
+	wantFailure("[node-data-differs]", "run", job, "--on", on)
 	u.wantOutput("which differ from the submitter's", "run", job, "--on", on, "--set", "warnings.node-data-differs=warn")
 	u.wantOutput("fresh", "run", job, "--logs")
 
-	wantRefusal(u, 1, "which differ from the submitter's", "run", "--on", on, "--", "ls", data)
+	wantFailure("which differ from the submitter's", "run", "--on", on, "--", "ls", data)
 	u.write("train.sh", "echo new\n")
 	host.WriteFile(u.dir+"/train.sh", "echo old\n")
-	wantRefusal(u, 1, "at train.sh, which differ", "run", "--on", on, "--", "sh", u.dir+"/train.sh")
+	wantFailure("at train.sh, which differ", "run", "--on", on, "--", "sh", u.dir+"/train.sh")
 
 	const site = "site=$(python3 -m site --user-site); mkdir -p $site; cd $site; "
 	host.Run(site + "echo 'V = 1' > scorer.py; mkdir scorer-1.dist-info")

@@ -157,10 +157,12 @@ func (u *unfinishedFiles) openMark(markPath, target string) (mark *fileMark, isL
 			}
 			return
 		}
-		if mark = u.readMark(markPath, target); mark == nil {
+		mark = u.readMark(markPath, target)
+		if mark == nil {
 			return
 		}
-		if isLeftOver = mark.ownsTarget(); !isLeftOver {
+		isLeftOver = mark.ownsTarget()
+		if !isLeftOver {
 			u.removeMark(mark)
 			mark = nil
 		}

@@ -94,7 +94,8 @@ func TestRecover(t *testing.T) {
 		if err == nil {
 			err = found.Finish(f.table)
 		}
-		if got, want := l.show(7), `{"v":0} {"id":1} !bad - - {"id":5} -`; size == len(log) && (got != want || err != nil) {
+		const want = `{"v":0} {"id":1} !bad - - {"id":5} -`
+		if got := l.show(7); size == len(log) && (got != want || err != nil) {
 			t.Errorf("error %v, records:\n got %s\nwant %s", err, got, want)
 		}
 		if l.done.Contains(4) || l.done.Contains(6) {

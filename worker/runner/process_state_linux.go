@@ -27,7 +27,15 @@ func readProcessState(pid int) processState { return readStateAt(procPath(pid, "
 
 func readStateAt(path string) processState {
 	// The numbers of fields in proc_pid_stat(5).
-	const state, parent, group, flags, threads, ignoredSignals, exitCode = 3, 4, 5, 9, 20, 33, 52
+	const (
+		state          = 3
+		parent         = 4
+		group          = 5
+		flags          = 9
+		threads        = 20
+		ignoredSignals = 33
+		exitCode       = 52
+	)
 	const forkedWithoutExec = 0x40 // PF_FORKNOEXEC
 	const interruptAndQuit = 1<<(syscall.SIGINT-1) | 1<<(syscall.SIGQUIT-1)
 	stat, _ := os.ReadFile(path) // empty if it is gone
@@ -56,7 +64,8 @@ func readStateAt(path string) processState {
 // hasFailed is false for a process that was asked to end.
 func (p processState) hasFailed() bool {
 	asked := []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGPIPE}
-	return p.hasEnded && p.status != 0 && !slices.Contains(asked, syscall.Signal(exitCodeOf(p.status)-128))
+	wasAsked := slices.Contains(asked, syscall.Signal(exitCodeOf(p.status)-128))
+	return p.hasEnded && p.status != 0 && !wasAsked
 }
 
 func hasRunningThread(pid int) bool {
@@ -119,7 +128,7 @@ func (w *processWaits) addThreads(pid int) {
 			w.isRunning = true
 		case has("nanosleep"):
 			w.isAsleep = true
-		case len(function) <= 1, has("accept"), has("poll"), has("select"):
+		case len(function) <= 1, slices.ContainsFunc([]string{"accept", "poll", "select"}, has):
 			w.isPolling = true
 		}
 	}
@@ -127,7 +136,12 @@ func (w *processWaits) addThreads(pid int) {
 
 func (w *processWaits) addSockets(pid int) {
 	// The columns of proc_net(5), TCP_ESTABLISHED and TCP_LISTEN.
-	const stateColumn, inodeColumn, connectedState, listenState = 3, 9, "01", "0A"
+	const (
+		stateColumn    = 3
+		inodeColumn    = 9
+		connectedState = "01"
+		listenState    = "0A"
+	)
 	dir := procPath(pid, "fd")
 	descriptors, _ := os.ReadDir(dir) // none if it is gone
 	sockets := map[string]bool{}

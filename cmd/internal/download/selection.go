@@ -78,7 +78,8 @@ func (s Selection) List(ctx context.Context, c *client.Client) (results []*volle
 		req.Limit = s.Best
 	}
 	req.WithScoreStep = s.Where != nil
-	matched, taken := make([]bool, len(s.Names)), map[string]firstWriter{} // by destination
+	matched := make([]bool, len(s.Names))
+	taken := map[string]firstWriter{} // by destination
 	rows := c.Results(ctx, req)
 	if s.Job.GetSpec().GetKeepsWritten() && s.Best == 0 && s.Where == nil {
 		rows = listResultsWithFiles(ctx, c, s.Job, s.takesFailed())

@@ -30,8 +30,10 @@ type runMatcher struct {
 
 // newRunMatcher returns nil unless spec has a day, and named is a job of a schedule's name and project that has one.
 func newRunMatcher(st *state.State, named *state.Job, spec *volleyv1.JobSpec) *runMatcher {
-	s, own := findScheduleOfName(st, named.User, named.Name()), FiringOf(st, spec)
-	if s == nil || own.GetDay() == "" || FiringOf(st, named.Spec).GetDay() == "" || !provenance.SameProject(named.Spec, s.GetSchedule().GetSpec()) {
+	s := findScheduleOfName(st, named.User, named.Name())
+	own := FiringOf(st, spec)
+	haveDays := own.GetDay() != "" && FiringOf(st, named.Spec).GetDay() != ""
+	if s == nil || !haveDays || !provenance.SameProject(named.Spec, s.GetSchedule().GetSpec()) {
 		return nil
 	}
 	return newMatcherOfSchedule(s, own)
@@ -116,7 +118,8 @@ func WarnOfOtherRuns(st *state.State, who Caller, spec *volleyv1.JobSpec, now ti
 		if !ok || st.Job(id).Name() != name {
 			continue
 		}
-		m, taken := newRunMatcher(st, st.Job(id), spec), state.RunOfFiring(FiringOf(st, st.Job(id).Spec))
+		m := newRunMatcher(st, st.Job(id), spec)
+		taken := state.RunOfFiring(FiringOf(st, st.Job(id).Spec))
 		if m == nil {
 			continue
 		}

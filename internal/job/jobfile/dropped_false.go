@@ -28,7 +28,8 @@ func warnOfDroppedFalse(r *report, spec *volleyv1.JobSpec, root *node, texts []p
 	var names []string
 	placeholder := sharding.AllParams
 	for alias, written := range paramsWithFalse(spec.GetSpace().GetSweep()) {
-		if (dropping[alias] || dropping[sharding.AllParams]) && !passing[alias] && !mayBeOffByDefault(written, texts) {
+		isDropped := dropping[alias] || dropping[sharding.AllParams]
+		if isDropped && !passing[alias] && !mayBeOffByDefault(written, texts) {
 			names = append(names, written)
 		}
 	}

@@ -28,7 +28,8 @@ var (
 func findScriptsOfInterpreter(words []string) (scripts []innerScript) {
 	interpreter, program := findInlineProgram(words)
 	for _, span := range stringLiteralRE.FindAllStringIndex(program, -1) {
-		before, literal := program[:span[0]], program[span[0]:span[1]]
+		before := program[:span[0]]
+		literal := program[span[0]:span[1]]
 		quote := literal[:1]
 		if triple := strings.Repeat(quote, 3); strings.HasPrefix(literal, triple) {
 			quote = triple
@@ -47,7 +48,8 @@ func findScriptsOfInterpreter(words []string) (scripts []innerScript) {
 // findInlineProgram returns empty texts for a call without one.
 func findInlineProgram(words []string) (interpreter, program string) {
 	for i, word := range words {
-		name, args := path.Base(word), words[i+1:]
+		name := path.Base(word)
+		args := words[i+1:]
 		if awkRE.MatchString(name) {
 			return name, strings.Join(args, "\n") // its options and files have no strings
 		}

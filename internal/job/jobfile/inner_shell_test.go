@@ -72,7 +72,8 @@ func TestInnerShellsGetNoCode(t *testing.T) {
 				l.Close()
 			}
 			isRefused := err != nil && strings.Contains(err.Error(), ": "+tt.reader+" would run the value of")
-			if (tt.reader == "" && err != nil) || (tt.reader != "" && !isRefused) {
+			isFalselyRefused := tt.reader == "" && err != nil
+			if isFalselyRefused || (tt.reader != "" && !isRefused) {
 				t.Errorf("%s with %q and %s: %v, want a refusal by %q", tt.program, tt.value, space, err, tt.reader)
 			}
 		}

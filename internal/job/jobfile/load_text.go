@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -139,7 +140,7 @@ func LoadCommand(ctx context.Context, words []string, inPlace bool, o Options) (
 func redirectStdin(e *entry, o Options, isLiteral bool) {
 	file := sharding.ShellQuote(sharding.EscapeTemplate(o.Stdin))
 	words := e.val.items
-	isShellLine := len(words) == 3 && words[1].text == "-c" && (words[0].text == "sh" || words[0].text == "bash")
+	isShellLine := len(words) == 3 && words[1].text == "-c" && slices.Contains([]string{"sh", "bash"}, words[0].text)
 	if isShellLine && isLiteral { // the worker finds the line there
 		words[2].text = "exec <" + file + " || exit; " + words[2].text
 		return

@@ -44,7 +44,8 @@ type sharedOutputSearch struct {
 
 // warnOfSharedOutput takes the directory that paths in the command are relative to.
 func warnOfSharedOutput(ctx context.Context, l *loader, base string) {
-	spec, root := l.Spec, l.doc.root
+	spec := l.Spec
+	root := l.doc.root
 	m := spec.GetSpace().GetMap()
 	areTasksKnown := spec.GetSpace() != nil && spec.GetDeferred() == nil && !sharding.IsAdaptive(spec)
 	if !areTasksKnown || dataset.HasShards(m) {
@@ -140,7 +141,8 @@ func (s *sharedOutputSearch) mayClash(file *outputpaths.CommandFile) bool {
 		return isMap && s.spec.GetWorkdir() != ""
 	}
 	worksInCopies := !isMap && s.spec.GetWorkdir() == "" // where a trial may well make its own data
-	return file.IsOverwritten() || (file.MayBeOutput() && s.knowsInputs && !worksInCopies)
+	mayBeOutput := file.MayBeOutput() && s.knowsInputs && !worksInCopies
+	return file.IsOverwritten() || mayBeOutput
 }
 
 // isOneFileForAll reports whether tasks that run side by side see each other's writes to a name.
@@ -173,7 +175,8 @@ func (s *sharedOutputSearch) isWrittenByEach(file *outputpaths.CommandFile, name
 	// Other words with a dot, such as org/{repo}.git, are no files.
 	isNamedAfterFile := isRelative && s.spec.GetSpace().GetMap().GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES
 	hasFolder := file.HasFixedFolder() && plainfile.Exists(filepath.Dir(name))
-	return errors.Is(err, fs.ErrNotExist) && (isNamedAfterFile || hasFolder) && !s.isPrefixOfFile(name)
+	isFile := isNamedAfterFile || hasFolder
+	return errors.Is(err, fs.ErrNotExist) && isFile && !s.isPrefixOfFile(name)
 }
 
 // isPrefixOfFile reports whether a name may stand for files that begin with it, as that of an index of bowtie2 or BLAST does.

@@ -16,7 +16,8 @@ var sweep = &volleyv1.JobSpec{Space: &volleyv1.Space{Kind: &volleyv1.Space_Sweep
 func TestVerdicts(t *testing.T) {
 	t.Parallel()
 	type use = volleyv1.SharedFileUse
-	const shared, old = "trials-share-file", "trials-start-from-save"
+	const shared = "trials-share-file"
+	const old = "trials-start-from-save"
 	for name, tt := range map[string]struct {
 		uses             []*use
 		inSweep, inArray []string

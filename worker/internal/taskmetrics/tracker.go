@@ -217,7 +217,10 @@ type trackedAttempt struct {
 }
 
 func (a *trackedAttempt) isCutShort() bool {
-	return (a.log != nil && a.log.isCutShort) || (a.printed != nil && a.printed.isCutShort)
+	if a.log != nil && a.log.isCutShort {
+		return true
+	}
+	return a.printed != nil && a.printed.isCutShort
 }
 
 func (a *trackedAttempt) hasCurveForStop(report *selfreport.Report) bool {

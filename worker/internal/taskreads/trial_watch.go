@@ -241,7 +241,8 @@ func (w *trialWatch) listUses(isOwn, isBesideTask func(abs string) bool) (uses [
 		use.Index = w.index
 		use.BeganMs = w.beganAt.UnixMilli()
 		use.EndedMs = endedAt.UnixMilli()
-		if uses = append(uses, use); len(uses) == maxSharedFiles {
+		uses = append(uses, use)
+		if len(uses) == maxSharedFiles {
 			break
 		}
 	}
