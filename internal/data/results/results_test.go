@@ -119,7 +119,7 @@ func TestRows(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := string(o.Append(nil)); got != tc.want || remarks.Text != tc.remarks {
-				t.Errorf("%s, remarks %q; want %s, %q", got, remarks, tc.want, tc.remarks)
+				t.Errorf("%s, remarks %q; want %s, %q", got, remarks.Text, tc.want, tc.remarks)
 			}
 		})
 	}

@@ -6,9 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/volley-batch/volley/internal/text/finding/findingtest"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 func TestScriptWithWindowsLineEndsIsRefused(t *testing.T) {
@@ -27,13 +24,5 @@ func TestScriptWithWindowsLineEndsIsRefused(t *testing.T) {
 		if (err != nil) != isRefused || (isRefused && !strings.Contains(err.Error(), "has Windows line ends")) {
 			t.Errorf("%q: got the error %v", job, err)
 		}
-	}
-}
-
-// wantWarning checks for one warning with the text, or for none if that is empty.
-func wantWarning(t *testing.T, job string, got []*volleyv1.Finding, want string) {
-	t.Helper()
-	if len(got) != min(1, len(want)) || !strings.Contains(findingtest.Lines(got...), want) {
-		t.Errorf("%q\ngot  %v\nwant %q", job, got, want)
 	}
 }

@@ -175,24 +175,25 @@ func (p *planner) visitStage(line *pipeline, i int, at place) {
 }
 
 func (p *pipeline) formatEnd(reports, output int) string {
-	cases := "*:0:*) ;; "
+	var cases strings.Builder
+	cases.WriteString("*:0:*) ;; ")
 	for i, operator := range p.operators {
 		stage := p.stages[i]
 		number := i + 1
-		cases += fmt.Sprintf("%d:*,%d,*", number, number+1)
+		fmt.Fprintf(&cases, "%d:*,%d,*", number, number+1)
 		for _, status := range listHarmlessStatuses(stage, p.text[startOf(stage):operator]) {
-			cases += fmt.Sprintf("|%d:%d:*", number, status)
+			fmt.Fprintf(&cases, "|%d:%d:*", number, status)
 		}
 		name := cmp.Or(nameCommand(stage), "stage "+strconv.Itoa(number))
-		cases += fmt.Sprintf(") ;; %d:*) volley_status=$volley_code; volley_failed='%s' ;; ", number, name)
+		fmt.Fprintf(&cases, ") ;; %d:*) volley_status=$volley_code; volley_failed='%s' ;; ", number, name)
 	}
 	beforeExit := ""
 	if p.reservesOne {
-		cases += fmt.Sprintf(`%d:1:*) [ -n "$volley_failed" ] || volley_status=1 ;; `, len(p.stages))
+		fmt.Fprintf(&cases, `%d:1:*) [ -n "$volley_failed" ] || volley_status=1 ;; `, len(p.stages))
 		beforeExit = oneToTwo
 	}
-	cases += "*) volley_status=$volley_code; volley_failed= ;; "
-	return fmt.Sprintf(pipelineEnd, reports, output, cases, len(p.stages), beforeExit)
+	cases.WriteString("*) volley_status=$volley_code; volley_failed= ;; ")
+	return fmt.Sprintf(pipelineEnd, reports, output, cases.String(), len(p.stages), beforeExit)
 }
 
 // lastStageOf takes a pipeline.
