@@ -17,7 +17,7 @@ func TestVerdicts(t *testing.T) {
 	for command, want := range map[string]string{
 		"echo a warning": "",
 		"echo no /data; echo '  see dmesg' >&2; exit 1": "its health check fails: no /data see dmesg",
-		"sh -c 'exit 4'; true":                          "its health check fails: exit status 4",
+		"sh -c 'exit 4'; true":                          "its health check fails: [volley] sh has failed with exit status 4, which ends the script",
 		"exit 3":                                        "its health check fails: exit status 3",
 		"kill -9 $$":                                    "its health check fails: signal: killed",
 		`printf '\377'; false`:                          "its health check fails: \uFFFD",
