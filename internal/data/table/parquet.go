@@ -17,6 +17,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/format"
 
+	"github.com/volley-batch/volley/internal/text/finding"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -62,7 +63,8 @@ type parquetReader struct {
 	stored      []*parquetNode
 	arrowSchema string
 
-	index *rangeIndex // the last column, which the file does not store; or nil
+	index    *rangeIndex // the last column, which the file does not store; or nil
+	warnings []*volleyv1.Finding
 
 	row    int64 // the next one
 	group  int   // which the columns are in; -1: none
@@ -100,6 +102,7 @@ func openParquet(src Source) (p *parquetReader, err error) {
 	}
 	var pandas pandasMetadata
 	if text, ok := f.Lookup("pandas"); ok && json.Unmarshal([]byte(text), &pandas) == nil { // the rows can be read without it
+		p.warnings = pandas.findUnitWarnings(src.Name, p.names, p.footer.CreatedBy)
 		if p.index = pandas.namedRange(p.names, rows); p.index != nil {
 			p.names = append(p.names, p.index.Name)
 		}
@@ -126,7 +129,16 @@ func (p *parquetReader) line() int64   { return p.row }
 func (p *parquetReader) mark() uint64  { return uint64(p.row) }
 func (p *parquetReader) canSeek() bool { return true }
 
-func (p *parquetReader) warned() []*volleyv1.Finding { return nil }
+func (p *parquetReader) warned() []*volleyv1.Finding {
+	warnings := slices.Clone(p.warnings)
+	i := slices.IndexFunc(p.root.children, (*parquetNode).hasMixedDecimals)
+	if i < 0 {
+		return warnings
+	}
+	return append(warnings, finding.CellMisread.NewWithRemedy(p.src.Name,
+		fmt.Sprintf("the decimals in %s are numbers in some records, and text in those where a float would lose digits", clip(p.root.children[i].name)),
+		"let the program convert both, as Decimal(str(x)) does, or store the column as DOUBLE or as text"))
+}
 
 func (p *parquetReader) rows() int64 {
 	if len(p.ends) == 0 {

@@ -5,6 +5,7 @@ package table
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/parquet-go/parquet-go/deprecated"
 	"github.com/parquet-go/parquet-go/format"
@@ -40,6 +41,8 @@ type parquetNode struct {
 	children []*parquetNode
 	columns  []*parquetColumn // of all leaves below
 	scalar   scalarWriter     // of a leaf
+	// A leaf of decimals notes whether it has given numbers, and whether texts.
+	isDecimal, gaveNumber, gaveText bool
 }
 
 // newParquetSchema returns the root of a schema, which is listed depth first.
@@ -76,6 +79,8 @@ func (n *parquetNode) readChildren(elements []format.SchemaElement, depth int) (
 			return nil, fmt.Errorf("the group %s has no columns", clip(n.name))
 		}
 		n.shape, n.scalar = shapeLeaf, newScalarWriter(e)
+		_, n.isDecimal = e.LogicalType.Value.(*format.DecimalType)
+		n.isDecimal = n.isDecimal || e.ConvertedType.Valid && e.ConvertedType.V == deprecated.Decimal
 		n.columns = []*parquetColumn{{repetition: n.repetition, definition: n.definition}}
 		return rest, nil
 	}
@@ -134,6 +139,11 @@ func (n *parquetNode) setShape(e *format.SchemaElement) error {
 		inner.shape = shapeWrapper
 	}
 	return nil
+}
+
+// hasMixedDecimals reports whether a leaf at or below n has given both numbers and texts.
+func (n *parquetNode) hasMixedDecimals() bool {
+	return n.gaveNumber && n.gaveText || slices.ContainsFunc(n.children, (*parquetNode).hasMixedDecimals)
 }
 
 // addFieldType gives t the type of what appendField appends.
@@ -212,6 +222,10 @@ func (n *parquetNode) appendValue(dst []byte) (_ []byte, err error) {
 		}
 		if dst, err = n.scalar(dst, v); err != nil {
 			return dst, fmt.Errorf("column %s: %w", clip(n.name), err)
+		}
+		if n.isDecimal {
+			isText := dst[len(dst)-1] == '"'
+			n.gaveText, n.gaveNumber = n.gaveText || isText, n.gaveNumber || !isText
 		}
 		n.columns[0].drop()
 	case shapeWrapper:

@@ -4,8 +4,12 @@ package table
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // pandasMetadata is what pandas keeps under the key "pandas" of a Parquet file, as of version 3.1:
@@ -13,6 +17,10 @@ import (
 type pandasMetadata struct {
 	// Each is the name of a column, or a rangeIndex.
 	IndexColumns []json.RawMessage `json:"index_columns"`
+	Columns      []struct {
+		FieldName string `json:"field_name"`
+		NumpyType string `json:"numpy_type"`
+	} `json:"columns"`
 }
 
 // rangeIndex is an index of evenly spaced integers, for which pandas writes no column.
@@ -39,4 +47,28 @@ func (m *pandasMetadata) namedRange(columns []string, rows int64) *rangeIndex {
 		return nil
 	}
 	return &x
+}
+
+// findUnitWarnings names the periods, which are stored as plain integers, and the durations that the writer may have stored
+// under a wrong unit. The unit of other durations is that of Arrow's schema, which can differ from that of pandas.
+func (m *pandasMetadata) findUnitWarnings(file string, columns []string, createdBy string) []*volleyv1.Finding {
+	var warnings []*volleyv1.Finding
+	warn := func(format, hint, numpyType string) {
+		var found []string
+		for _, c := range m.Columns {
+			if strings.HasPrefix(c.NumpyType, numpyType) && slices.Contains(columns, c.FieldName) {
+				found = append(found, fmt.Sprintf("%s (%.30s)", clip(c.FieldName), c.NumpyType))
+			}
+		}
+		if found != nil {
+			warnings = append(warnings, finding.CellMisread.NewWithRemedy(file, fmt.Sprintf(format, strings.Join(found[:min(len(found), 5)], ", ")),
+				hint))
+		}
+	}
+	warn("tasks get plain integers for %s: counts of the unit, for a period since 1970", "for text, convert with astype(str) before to_parquet", "period[")
+	if strings.HasPrefix(createdBy, "fastparquet") {
+		warn("the durations in %s may arrive too short: fastparquet marks these seconds as microseconds",
+			`convert with astype("timedelta64[us]") before to_parquet`, "timedelta64[s]")
+	}
+	return warnings
 }

@@ -6,12 +6,17 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/compress"
+
+	"github.com/volley-batch/volley/internal/text/finding"
+	"github.com/volley-batch/volley/internal/text/finding/findingtest"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 func testdata(t testing.TB, name string) string {
@@ -87,6 +92,19 @@ func TestParquetDurations(t *testing.T) {
 	if diff := cmp.Diff([]string{`{"took":"193:00:00","coarse":"00:00:00.694800"}`, `{"took":"-00:00:01.500","coarse":"-00:00:00.000002"}`}, got); diff != "" {
 		t.Errorf("%v\n%s", err, diff)
 	}
+	for file, want := range map[string][]string{
+		"fastparquet.parquet": {`in "coarse" (timedelta64[s]) may arrive too short`},
+		"pandas.parquet":      {`for "month" (period[M]):`},
+	} {
+		r, err := Open(source(file, testdata(t, file)), Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := r.Warnings(); !slices.EqualFunc(got, want, func(w *volleyv1.Finding, part string) bool { return strings.Contains(w.Text, part) }) {
+			t.Errorf("%s: got %v, want %q", file, got, want)
+		}
+		_ = r.Close()
+	}
 }
 
 func TestParquetIntervalsAndLongDecimals(t *testing.T) {
@@ -99,6 +117,10 @@ func TestParquetIntervalsAndLongDecimals(t *testing.T) {
 		if got, err := r.Next(); string(got) != want {
 			t.Errorf("%s, %v; want %s", got, err, want)
 		}
+	}
+	findingtest.WantKind(t, finding.CellMisread, r.Warnings()...)
+	if w := r.Warnings(); len(w) != 1 || !strings.Contains(w[0].Text, `decimals in "share"`) {
+		t.Errorf("warnings: %v", w)
 	}
 }
 

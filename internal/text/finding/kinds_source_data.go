@@ -21,7 +21,7 @@ var (
 	CellMisread = define(topicRecords, &Kind{
 		Name:     "cell-misread",
 		Severity: Warning,
-		Meaning:  "Cells have decimal commas, separators of thousands or leading spaces, so tasks may get other values than were meant.",
+		Meaning:  "Cells have decimal commas, separators of thousands or leading spaces, or a Parquet column has long decimals or periods, so tasks may get other values than were meant.",
 		Remedy:   "save the table as a workbook, or with numbers such as 1200.5; if it is read right, set `delimiter`",
 	})
 	DoubtfulTableFormat = define(topicRecords, &Kind{
