@@ -41,7 +41,7 @@ func checkParametersAreRead(r *report, spec *volleyv1.JobSpec, root *node, base 
 	}
 	isUnread := scripts.callDropsValues(marks.markWords(spec.GetCommand()))
 	if spec.GetRun() != "" {
-		isUnread = scripts.scriptDropsValues(marks.markText(spec.GetRun()))
+		isUnread = startsProgram(spec.GetRun()) && scripts.scriptDropsValues(marks.markText(spec.GetRun()))
 	}
 	if !isUnread {
 		return
@@ -52,6 +52,21 @@ func checkParametersAreRead(r *report, spec *volleyv1.JobSpec, root *node, base 
 	}
 	message := clip(script, 200) + " uses neither its arguments nor Volley's variables, so nothing reads " + clip(strings.Join(names, ", "), 200)
 	r.warn(programLocation(root), finding.ParametersNotRead.New(names[0], message))
+}
+
+// startsProgram is false for a stand-in such as `echo ok`, with which users try their points. It computes nothing that could be wrong.
+func startsProgram(script string) bool {
+	file := parseShellScript(script)
+	if file == nil {
+		return true
+	}
+	for n := range syntax.Preorder(file) {
+		call, isCall := n.(*syntax.CallExpr)
+		if isCall && len(call.Args) > 0 && !slices.Contains([]string{"echo", "true", ":", "sleep"}, call.Args[0].Lit()) {
+			return true
+		}
+	}
+	return false
 }
 
 // listVaryingParameters returns the written names of those that have several values, and are no seeds.

@@ -37,6 +37,7 @@ func TestSweepThatNothingReads(t *testing.T) {
 		{program: "run: echo {lr} > lr.txt; bash go.sh", script: "train"},
 		{program: "run: cd other; bash go.sh {lr}", script: "train"},
 		{program: "command: [python, train.py]"},
+		{program: "run: sleep 1; echo ok"},
 	} {
 		dir := tree(t, files{"go.sh*": "#!/bin/bash\n" + tt.script + "\n", "train.py": "", "reader.py": "import os\nos.environ['VOLLEY_PARAMS']\n"})
 		job := cmp.Or(tt.program, "command: [bash, go.sh, '{args}']") + "\nsweep: {params: {" + cmp.Or(tt.params, "lr: [0.1, 0.2]") + "}}"
