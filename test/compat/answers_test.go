@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -71,6 +72,9 @@ func (a *answers) write(t *testing.T, path string) {
 // without, mostly because they differ from run to run.
 func (a *answers) ignore(_ *testscript.TestScript, _ bool, keys []string) { a.ignored = keys }
 
+// ownNoteRE matches the lines that Volley adds to a task's log. They are for people, and may change.
+var ownNoteRE = regexp.MustCompile(`(?m)^\[volley\] .*\n`)
+
 // check is `answer ARGS…`: `volley ARGS…` prints all that the release printed.
 func (a *answers) check(ts *testscript.TestScript, _ bool, args []string) {
 	// Not by ts.Exec, which would bury a difference under thousands of lines of JSON.
@@ -88,7 +92,7 @@ func (a *answers) check(ts *testscript.TestScript, _ bool, args []string) {
 		ts.Fatalf("%v\n%s%s", err, &printed, &notes)
 	}
 	out := printed.Bytes()
-	got := answer{Command: strings.Join(args, " "), Output: string(out)}
+	got := answer{Command: strings.Join(args, " "), Output: ownNoteRE.ReplaceAllString(string(out), "")}
 	if slices.Contains(args, "json") {
 		got.Output = nil
 		ts.Check(decodeJSON(out, &got.Output))

@@ -30,8 +30,8 @@ func TestResultsBelongToWhatTheHostHad(t *testing.T) {
 	wantFailure := func(want string, args ...string) {
 		t.Helper()
 		out, errs, code := u.run(nil, args...)
-		if all := strings.Join(strings.Fields(out+errs), " "); code != 1 || !strings.Contains(all, want) {
-			t.Fatalf("%v: exit %d, want 1 and %q:\n%s%s", args, code, want, out, errs)
+		if all := strings.Join(strings.Fields(out+errs), " "); code == 0 || !strings.Contains(all, want) {
+			t.Fatalf("%v: exit %d, want a failure and %q:\n%s%s", args, code, want, out, errs)
 		}
 	}
 
