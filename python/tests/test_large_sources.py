@@ -314,7 +314,7 @@ def test_damaged_shards_fail_alone(project):
     project.bucket.put("103.tar", whole["103.tar"][0][:1700])
     project.bucket.refused.add("107.tar")
     project.run(status=1)
-    assert all(text in project.errors for text in ("VolleyError", "103.tar", "107.tar")), project.errors
+    assert all(text in project.errors for text in ("JobFailed", "103.tar", "107.tar")), project.errors
     assert len(pd.read_parquet("output")) == 41
     assert project.run(errors="skip") == []
     assert "103.tar" in project.errors and "107.tar" in project.errors
