@@ -11,7 +11,6 @@ import (
 	"syscall"
 
 	"github.com/volley-batch/volley/internal/data/dataset"
-	"github.com/volley-batch/volley/internal/job/trialfiles"
 	"github.com/volley-batch/volley/worker/internal/outputfiles"
 	"github.com/volley-batch/volley/worker/records"
 	"github.com/volley-batch/volley/worker/stage"
@@ -98,11 +97,7 @@ func removePlacedFiles(s *Slot, c *execution) {
 func newUnchangedTest(s *Slot, c *execution) func(top *os.Root, name string) bool {
 	project := s.projectOf(c)
 	placed := c.placed
-	isTrial := trialfiles.HasTrials(c.task.Spec)
 	return func(top *os.Root, name string) bool {
-		if isTrial && project.WasRewritten(top, name) {
-			return false // else the trial that repeats a run by hand has no model, and that of another takes its place
-		}
 		return project.IsUnchanged(top, name) || placed.IsUnchanged(top, name)
 	}
 }

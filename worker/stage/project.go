@@ -373,15 +373,6 @@ func (p *Project) IsUnchanged(top *os.Root, path string) bool {
 	return p.Has(path) && p.entries[p.index[path]].isUnchanged(top, path)
 }
 
-// WasRewritten reports whether a file in a copy of the project was written since it was put there, with whatever content. p may be nil.
-func (p *Project) WasRewritten(top *os.Root, path string) bool {
-	if !p.Has(path) || p.entries[p.index[path]].kind != copied {
-		return false
-	}
-	info, err := top.Lstat(path)
-	return err == nil && info.ModTime().Truncate(time.Millisecond).After(p.createdAt) // copies are dated back
-}
-
 func (e *entry) isUnchanged(root *os.Root, name string) bool {
 	info, err := root.Lstat(name)
 	if err != nil {
