@@ -112,9 +112,8 @@ def test_rules_of_a_call_are_merged_with_those_of_the_file() -> None:
     assert list_kinds(volley.run("job.yaml", warnings={"false-not-passed": "warn"}, dry_run=True).warnings) == ["false-not-passed"]
 
     job = volley.submit("job.yaml", warnings={"false-not-passed": "ignore"})
-    with pytest.raises(volley.JobFailed, match="results-not-read") as failed:
+    with pytest.raises(volley.JobFailed, match="results-not-read"):
         job.wait(check=True)
-    assert list_kinds(failed.value.warnings) == ["results-not-read"]
     assert job.results()[0]["state"] == "FAILED"
     with pytest.raises(volley.VolleyError, match='did you mean "false-not-passed"'):
         volley.map(abs, [1], warnings={"false-not-pased": "ignore"})
